@@ -168,14 +168,16 @@ def annotation_for(provider: str, key: str) -> str:
 
 def machine_of(meta: Metadata) -> OwnerReference | None:
     """The virtual machine that runs in the pod with this metadata, as KubeVirt says it: its name, and the uid of this run."""
-    owner = next((o for o in meta.owner_references if o.controller and o.kind == "VirtualMachineInstance"), None)
-    # the API server does not look at names of owners, and this one gets into matches of OVN
-    return owner if owner and not _SUBDOMAIN.broken(owner.name) else None
+    for owner in meta.owner_references:
+        if owner.controller and owner.kind == "VirtualMachineInstance":
+            # the API server does not look at names of owners, and this one gets into matches of OVN
+            return None if _SUBDOMAIN.broken(owner.name) else owner
+    return None
 
 
 def port_of(meta: Metadata, provider: str = DEFAULT_PROVIDER) -> str:
     """The port of the pod with this metadata in the network of *provider*. A virtual machine keeps its ports from pod to pod."""
-    machine = machine_of(meta) if meta.owner_references else None
+    machine = machine_of(meta)
     return pod_port(meta.namespace, machine.name if machine else meta.name, provider)
 
 
@@ -183,7 +185,7 @@ def pod_or_vm_uid(meta: Metadata) -> str:
     """The uid that the lease of the pod with this metadata has: the pod's, or its virtual machine's. While that migrates, its two pods
     share a lease.
     """
-    machine = machine_of(meta) if meta.owner_references else None
+    machine = machine_of(meta)
     return machine.uid if machine else meta.uid
 
 

@@ -288,7 +288,7 @@ class PluginSet:
                 yield HookResult(plugin, error=refused)
                 continue
             try:
-                answer = function(*[arguments[name] for name in names])
+                answer = function(*map(arguments.__getitem__, names))
                 if type(answer) is GeneratorType or (not isinstance(answer, _TAKEN_AS_THEY_ARE) and isinstance(answer, Iterable)):
                     if isinstance(answer, str):
                         raise TypeError(f"{hook} returned the text {answer[:60]!r}: yield it, or return a list of texts")

@@ -97,7 +97,9 @@ def _row(row: Row) -> None:
     if _atoms(row.columns.values()):
         return
     for column, value in row.columns.items():
-        if isinstance(value, Mapping):
+        if type(value) is str:
+            continue
+        if isinstance(value, (dict, Mapping)):
             _map(row, column, value)
         elif not _atoms(value if isinstance(value, tuple | frozenset) and type(value) is not RowKey else (value,)):
             raise TypeError(f"{row}: column {column} must be a str, int, bool or RowKey, a tuple or frozenset of these, or a dict")

@@ -354,7 +354,7 @@ class _Comparison:
         return columns
 
     def _value(self, value: Value) -> Any:
-        if isinstance(value, Mapping):
+        if isinstance(value, (str, dict, Mapping)):  # the frequent ones first
             return value
         if isinstance(value, RowKey) or not isinstance(value, tuple | frozenset):
             return self._atom(value)

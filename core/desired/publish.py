@@ -237,7 +237,7 @@ class Publisher:
 
     def _object(self, key: Key) -> Object | None:
         cache = self._caches.get(key.resource)
-        return cache.get(key.namespace, key.name) if cache else None
+        return cache.by_key(key) if cache is not None else None
 
     def _fields_write(self, key: Key) -> Write | None:
         obj = self._object(key)

@@ -241,7 +241,7 @@ class Store:
         before = pairs.get(self._contributions.get(obj, ()), plugin) or ()
         if before == tuple(contributions):
             return NO_CHANGES
-        old = _Wanted.of((packed, contributions.get(packed) or self._unpacker.unpack(packed)) for packed in before)
+        old = _Wanted.of((packed, contributions.get(packed) or self._unpacker.unpack(packed)) for packed in before) if before else _NOTHING
         changes = self._apply(Contributor(obj, plugin), old, contributions)
         self._keep(obj, plugin, tuple(contributions))
         return changes
@@ -331,7 +331,7 @@ class Store:
         else:
             self.fields[target] = pairs.put(contributions, contributor, packed)
         changes.objects[target] = None
-        if withdrawn := self._named_fields(former) - self._named_fields(packed):
+        if former and (withdrawn := self._named_fields(former) - self._named_fields(packed)):
             changes.withdrawn[target] = withdrawn
 
     def _named_fields(self, packed: Packed | None) -> set[PublishedField]:
@@ -381,6 +381,9 @@ class _Wanted:
                     case _:  # fields: all that are for one object are packed together
                         wanted.fields[contribution.target] = packed
         return wanted
+
+
+_NOTHING = _Wanted()
 
 
 def _differences(old: Mapping[K, V], new: Mapping[K, V]) -> Iterable[tuple[K, V | None]]:

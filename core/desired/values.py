@@ -291,7 +291,7 @@ class AddressLease(msgspec.Struct, frozen=True):
     @property
     def addresses(self) -> tuple[str, ...]:
         """The addresses, IPv4 first."""
-        return tuple(a for a in (self.v4, self.v6) if a)
+        return tuple(filter(None, (self.v4, self.v6)))
 
     @property
     def text(self) -> str:

@@ -42,7 +42,8 @@ class WorkQueue:
             self._marked[rank].pop(key, None)
 
     def pop(self) -> Key | None:
-        return next((keys.popitem(last=False)[0] for keys in self._marked if keys), None)
+        keys = next(filter(None, self._marked), None)
+        return keys.popitem(last=False)[0] if keys else None
 
     def __contains__(self, key: Key) -> bool:
         return any(key in self._marked[rank] for rank in self._ranks_of(key))

@@ -9,6 +9,7 @@ from __future__ import annotations
 from collections import defaultdict
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
+from functools import lru_cache
 from random import Random
 
 from ovnloom.core import net
@@ -422,10 +423,14 @@ class Ipam:
 
     @staticmethod
     def _lease(subnet: SubnetLeases, held: Holding) -> AddressLease:
-        v4 = net.text(4, held.v4) if held.v4 >= 0 else ""
-        v6 = net.text(6, held.v6) if held.v6 >= 0 else ""
-        mac = mac_text(held.mac) if held.mac >= 0 else ""
+        v4, v6, mac = _spelled(held.v4, held.v6, held.mac)
         return AddressLease(held.port, subnet.name, v4, v6, mac, held.owner, held.uid, held.provider)
+
+
+@lru_cache(maxsize=8)  # each plugin asks for the lease of the pod that is rendered
+def _spelled(v4: int, v6: int, mac: int) -> tuple[str, str, str]:
+    """Addresses and MAC as text. A negative number is none."""
+    return net.text(4, v4) if v4 >= 0 else "", net.text(6, v6) if v6 >= 0 else "", mac_text(mac) if mac >= 0 else ""
 
 
 def _layout_of(wanted: SubnetAddresses) -> Layout:

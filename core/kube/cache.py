@@ -8,6 +8,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Collection, Iterable, Iterator, MutableMapping
 from functools import cache
+from itertools import repeat
 from operator import attrgetter
 from typing import Any, Generic, NamedTuple, TypeAlias, TypeVar
 
@@ -78,7 +79,7 @@ class Cache(Generic[T]):
         return key in self._objects
 
     def get(self, namespace: str, name: str) -> T | None:
-        return self._objects.get(Key(self.kind.resource, namespace, name))
+        return self._objects.get((self.kind.resource, namespace, name))  # type: ignore[call-overload,no-any-return]  # equals its Key
 
     def by_key(self, key: Key) -> T | None:
         return self._objects.get(key)
@@ -179,7 +180,7 @@ class Cache(Generic[T]):
     def _store(self, key: Key, old: T | None, obj: T, *, notify: bool = False) -> bool:
         changed = old is None or notify or differs(old, obj)
         if self._interner is not None:
-            self._interner.intern(obj)
+            self._interner.intern(obj, old)
         if changed:
             self._update_indexes(key, obj)
         self._objects[key] = obj
@@ -190,16 +191,18 @@ class Cache(Generic[T]):
     def _update_indexes(self, key: Key, obj: T | None) -> None:
         """Updates the indexes for *obj*; ``None``: it was deleted."""
         now = tuple([frozenset(values(obj)) if obj is not None else _NO_VALUES for values in self.kind.indexes.values()])
-        if self.kind.namespaced:
-            here = frozenset((key.namespace,))
-            _move(self._namespaces, key, _NO_VALUES if obj is not None else here, here if obj is not None else _NO_VALUES)
+        if self.kind.namespaced and obj is not None:
+            self._namespaces.setdefault(key.namespace, {})[key] = None
+        elif self.kind.namespaced:
+            _move(self._namespaces, key, frozenset((key.namespace,)), _NO_VALUES)
         if self.kind.render_if is not None and self._to_render is not None:
             self._to_render.pop(key, None)
             if obj is not None and self.kind.render_if(obj):
                 self._to_render[key] = None
         before = self._indexed.pop(key, ())
-        for number, index in enumerate(self._indexes.values()):
-            _move(index, key, before[number] if before else _NO_VALUES, now[number])
+        for index, old_values, new_values in zip(self._indexes.values(), before or repeat(_NO_VALUES), now, strict=False):
+            if old_values != new_values:
+                _move(index, key, old_values, new_values)
         if any(now):
             self._indexed[key] = self._shared_values.setdefault(now, now)
             if len(self._shared_values) > 2 * len(self._indexed) + SPARE_VALUES:  # most of them are of objects that are gone

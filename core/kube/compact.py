@@ -23,8 +23,8 @@ class Interner:
     def __init__(self) -> None:
         self._parts: dict[Any, Any] = {}
 
-    def intern(self, obj: Object) -> None:
-        """Replaces parts of *obj* by equal ones of earlier objects."""
+    def intern(self, obj: Object, old: Object | None = None) -> None:
+        """Replaces parts of *obj* by equal ones of earlier objects. *old* is its former version, which has most of them."""
         if len(self._parts) > _MAX_PARTS:
             self._parts.clear()
         meta, same = obj.metadata, self._parts.setdefault
@@ -36,7 +36,8 @@ class Interner:
         for name in obj.__struct_fields__:
             part = getattr(obj, name)
             if name != "metadata" and isinstance(part, msgspec.Struct):
-                msgspec.structs.force_setattr(obj, name, self._interned(part))
+                former = getattr(old, name, None)
+                msgspec.structs.force_setattr(obj, name, former if former == part else self._interned(part))
 
     def _interned(self, part: P) -> P:
         shared: P = self._parts.setdefault((type(part), msgspec.json.encode(part) if part else b""), part)
@@ -54,6 +55,9 @@ class CompressedObjects(MutableMapping[Key, T], Generic[T]):
     def __getitem__(self, key: Key) -> T:
         compressed = self._compressed[key]  # first, so that a missing key costs no more than this
         return self._decoder.decode(zlib.decompressobj(_WINDOW, zdict=self._first).decompress(compressed))
+
+    def get(self, key: Key, default: Any = None) -> Any:
+        return self[key] if key in self._compressed else default  # the inherited one raises and catches a KeyError
 
     def __setitem__(self, key: Key, obj: T) -> None:
         plain = msgspec.json.encode(obj)

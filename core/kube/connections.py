@@ -6,6 +6,7 @@ The controller sends two requests for each new pod. With aiohttp's session a req
 from __future__ import annotations
 
 import asyncio
+import re
 import socket
 import ssl
 from collections import deque
@@ -18,6 +19,7 @@ import aiohttp
 import httptools
 
 KEPT_FOR = 30.0  # seconds without a request; the API server closes such a connection after 90
+BUFFER_SIZE = 32 * 1024  # bytes: two records of TLS
 _REPEATABLE = frozenset({"GET", "PUT", "DELETE"})  # idempotent methods
 
 
@@ -27,25 +29,46 @@ class Answer(NamedTuple):
     body: bytes
 
 
-class _Connection(asyncio.Protocol):
-    """One request at a time."""
+class _Connection(asyncio.BufferedProtocol):
+    """One request at a time. It reads into a buffer of its own: asyncio would allocate 256 KiB for each read."""
 
     def __init__(self, closed: Callable[[_Connection], None]) -> None:
         self._closed = closed
         self._parser = httptools.HttpResponseParser(self)
         self._answer: asyncio.Future[Answer] | None = None
         self._retry_after, self._body, self._has_length, self._began = "", list[bytes](), False, False
+        self._buffer = memoryview(bytearray(BUFFER_SIZE))
+        self._loop = asyncio.get_running_loop()
+        self._deadline = 0.0
+        self._timer: asyncio.TimerHandle | None = None  # one for many requests: it may be due before the deadline
         self.reusable = True
 
-    async def ask(self, request: bytes) -> Answer:
-        self._answer = asyncio.get_running_loop().create_future()
+    def ask(self, request: bytes, deadline: float) -> asyncio.Future[Answer]:
+        """The answer fails with ``TimeoutError`` at *deadline*, a time of the event loop."""
+        self._answer, self._deadline = self._loop.create_future(), deadline
         self._retry_after, self._body, self._has_length, self._began = "", [], False, False
+        if self._timer is None or self._timer.when() > deadline:
+            self._stop_timer()
+            self._timer = self._loop.call_at(deadline, self._check_deadline, deadline)
         self._transport.write(request)
-        return await self._answer
+        return self._answer
 
     def close(self) -> None:
         self.reusable = False
+        self._stop_timer()
         self._transport.abort()
+
+    def _check_deadline(self, now: float) -> None:
+        self._timer = None
+        if self._deadline <= now:
+            self._fail(TimeoutError())
+        elif self._answer and not self._answer.done():
+            self._timer = self._loop.call_at(self._deadline, self._check_deadline, self._deadline)
+
+    def _stop_timer(self) -> None:
+        if self._timer:
+            self._timer.cancel()
+            self._timer = None
 
     # the transport calls
 
@@ -53,18 +76,22 @@ class _Connection(asyncio.Protocol):
         assert isinstance(transport, asyncio.Transport)
         self._transport = transport
 
-    def data_received(self, data: bytes) -> None:
+    def get_buffer(self, sizehint: int) -> memoryview:
+        return self._buffer
+
+    def buffer_updated(self, nbytes: int) -> None:
         if self._answer is None or self._answer.done():  # nobody asked
             self.close()
             return
         try:
-            self._parser.feed_data(data)
+            self._parser.feed_data(self._buffer[:nbytes])
         except httptools.HttpParserError as error:
             self._fail(aiohttp.ClientPayloadError(f"its answer is no HTTP: {error}"))
             self.close()
 
     def connection_lost(self, exc: Exception | None) -> None:
         self.reusable = False
+        self._stop_timer()
         if self._began and not self._has_length and exc is None:  # then the end of the connection is that of the answer
             self._finish()
         self._fail(aiohttp.ClientPayloadError("") if self._began else exc or aiohttp.ServerDisconnectedError())
@@ -138,9 +165,10 @@ class Connections:
         Raises ``PermissionError`` if it does not, and ``OSError``, ``TimeoutError`` or ``aiohttp.ClientError`` if there is no answer.
         """
         deadline = asyncio.get_running_loop().time() + within
-        more = "".join(f"{name}: {value}\r\n" for name, value in headers.items())
+        more = "".join([f"{name}: {value}\r\n" for name, value in headers.items()])
         length = "" if body is None else f"Content-Length: {len(body)}\r\n"
-        head = f"{method} {self._path}{quote(path, safe=_SAFE)} HTTP/1.1\r\n{self._headers}{more}{length}\r\n"
+        quoted = quote(path, safe=_SAFE) if _NEEDS_QUOTING.search(path) else path
+        head = f"{method} {self._path}{quoted} HTTP/1.1\r\n{self._headers}{more}{length}\r\n"
         request = head.encode("latin-1") + (body or b"")
         connection = self._take()
         if connection and method in _REPEATABLE:
@@ -154,8 +182,7 @@ class Connections:
         try:
             if not allowed():
                 raise PermissionError("the right to write ended before the request was sent")
-            async with asyncio.timeout_at(deadline):
-                answer = await connection.ask(request)
+            answer = await connection.ask(request, deadline)
         except BaseException:
             connection.close()
             raise
@@ -210,3 +237,4 @@ class Connections:
 
 
 _SAFE = "/?&=:@!$'()*+,;%~"  # what a path and its query keep as it is
+_NEEDS_QUOTING = re.compile(rf"[^A-Za-z0-9_.\-{re.escape(_SAFE)}]")

@@ -115,7 +115,7 @@ class Column:
             return self._entries(value)
         if self.kind == "set":
             return self._elements(value)
-        if isinstance(value, Mapping | tuple | frozenset | set):
+        if type(value) is not str and isinstance(value, Mapping | tuple | frozenset | set):
             raise BadValue(f"column {self.name} holds exactly one value, not {value!r}")
         return self._atom(value)
 
@@ -128,10 +128,11 @@ class Column:
         return self._elements(value)
 
     def _elements(self, value: object) -> Any:
+        if isinstance(value, (tuple, frozenset, set)):
+            return ["set", [self._atom(element) for element in value]]
         if isinstance(value, Mapping):
             raise BadValue(f"column {self.name} is no map: {dict(value)!r}")
-        elements = value if isinstance(value, tuple | frozenset | set) else (value,)
-        return ["set", [self._atom(element) for element in elements]]
+        return ["set", [self._atom(value)]]
 
     def _entries(self, value: object) -> Any:
         if isinstance(value, Mapping):

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterator, Mapping, Set
 from dataclasses import dataclass, field
+from functools import lru_cache
 from hashlib import sha256
 from typing import TYPE_CHECKING, NamedTuple
 from uuid import NAMESPACE_DNS, NAMESPACE_URL, UUID, uuid5
@@ -206,9 +207,14 @@ def natural_key(table: str, columns: Mapping[str, Value], parent: RowKey | None)
     return "|".join(parts) if parts else "."
 
 
+@lru_cache(maxsize=8)  # a new row is looked for under it, and then inserted
+def _uuid_of(row: RowKey, namespace: UUID) -> str:
+    return str(uuid5(namespace, str(row)))
+
+
 def row_uuid(row: RowKey, namespace: UUID = UUID_NAMESPACE) -> str:
     """The UUID of a row that we insert. It is derived from the natural key, so it is known before the row exists."""
-    return str(uuid5(namespace, str(row)))
+    return _uuid_of(row, namespace)
 
 
 def own_uuids(row: RowKey) -> tuple[str, str]:

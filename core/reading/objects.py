@@ -6,7 +6,7 @@ from collections.abc import Iterable, Iterator, Mapping
 from typing import TYPE_CHECKING, TypeVar
 
 from ovnloom.core import names
-from ovnloom.core.kube.resource import Key, Kind, Object
+from ovnloom.core.kube.resource import Kind, Object
 from ovnloom.core.renamed import parameters_also_named
 
 if TYPE_CHECKING:
@@ -45,7 +45,7 @@ class ObjectReads:
     def get(self, kind: Kind[T], name: str, namespace: str = "") -> T | None:
         """The object, or ``None`` if there is none."""
         self.reads["object", kind.resource, namespace, name] = None
-        return self._cache(kind).by_key(Key(kind.resource, namespace, name))
+        return self._cache(kind).get(namespace, name)
 
     def get_referenced(self, kind: Kind[T], name: str, by: Object, namespace: str = "") -> T | None:
         """The object of *kind* that *by* names, or ``None`` if there is none.

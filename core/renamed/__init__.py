@@ -58,7 +58,7 @@ def parameters_also_named(**names: str) -> Callable[[F], F]:
     def decorate(today: F) -> F:
         @wraps(today)
         def by_either_name(*args: Any, **named: Any) -> Any:
-            return today(*args, **{names.get(name, name): value for name, value in named.items()})
+            return today(*args, **{names.get(name, name): value for name, value in named.items()}) if named else today(*args)
 
         older, signature = {new: old for old, new in names.items()}, inspect.signature(today)
         parameters = [one.replace(name=older.get(one.name, one.name)) for one in signature.parameters.values()]

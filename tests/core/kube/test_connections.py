@@ -110,6 +110,27 @@ async def test_an_answer_that_comes_too_late_is_not_taken_for_the_next() -> None
         assert server.opened == 2
 
 
+async def test_each_request_on_a_connection_has_its_own_deadline() -> None:
+    async with serving(LENGTH, b"") as (server, made):
+        await made.ask("GET", "/", {}, within=3600)
+        with pytest.raises(TimeoutError):
+            await made.ask("POST", "/", {}, within=0.05)
+        assert server.opened == 1
+    async with serving(LENGTH, b"") as (server, made):
+        await made.ask("GET", "/", {}, within=0.5)
+        waiting = asyncio.create_task(made.ask("POST", "/", {}, within=0.8))
+        started = asyncio.get_running_loop().time()
+        with pytest.raises(TimeoutError):
+            await waiting
+        assert asyncio.get_running_loop().time() >= started + 0.79 and server.opened == 1
+
+
+async def test_an_answer_may_be_larger_than_the_buffer() -> None:
+    body = bytes(range(5)) * connections.BUFFER_SIZE
+    async with serving(b"HTTP/1.1 200 OK\r\nContent-Length: %d\r\n\r\n%b" % (len(body), body)) as (_, made):
+        assert await ask(made) == (200, body)
+
+
 @pytest.mark.parametrize("answer", [b"SSH-2.0-OpenSSH_9.2\r\n", b"HTTP/1.1 200 OK\r\nContent-Length: 9\r\nConnection: close\r\n\r\nok"])
 async def test_what_is_no_whole_answer_is_an_error(answer: bytes) -> None:
     async with serving(answer) as (_, made):
