@@ -1,5 +1,5 @@
 """The chart lets the controller follow a live migration. KubeVirt itself does not run here: the test writes its objects, by the contract
-in ``tests/plugins/subnet/kubevirt.py``, and plain pods stand for those of the machine.
+in ``tests/plugins/subnet/kubevirt.py`` and under its CRDs, and plain pods stand for those of the machine.
 """
 
 from __future__ import annotations
@@ -10,7 +10,8 @@ from collections.abc import Iterator
 import pytest
 
 from ovnloom.sdk.names import MACHINE_PODS
-from tests.e2e.cluster import Cluster, Json, crd_spec, pod_spec
+from tests.e2e.cluster import Cluster, Json, pod_spec
+from tests.functional.kubevirt import crds
 from tests.plugins.subnet import kubevirt
 
 KINDS = {kind: plural for kind, plural in kubevirt.PLURALS.items() if kind != "VirtualMachine"}  # test_subnets.py installs that one
@@ -20,10 +21,7 @@ MAC = "02:00:00:e2:e0:01"
 @pytest.fixture
 def kinds(cluster: Cluster) -> Iterator[None]:
     names = [f"{plural}.kubevirt.io" for plural in KINDS.values()]
-    crds = [crd_spec("kubevirt.io", "v1", kind, plural, "Namespaced") for kind, plural in KINDS.items()]
-    for crd in crds:
-        del crd["spec"]["versions"][0]["subresources"]  # so that one request writes an object with its status
-    cluster.create(*crds)
+    cluster.create(*(crd for kind, crd in crds.definitions().items() if kind in KINDS))
     cluster.wait("condition=Established", *(f"crd/{name}" for name in names))
     yield
     cluster.delete("crd", *names)

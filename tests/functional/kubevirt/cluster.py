@@ -1,7 +1,7 @@
 """Two nodes with real packets. The API server, the controller, OVN, the switches and the agents are the real programs.
 
 The test plays the kubelet, by calling the agents, and KubeVirt, by its contract: ``tests/plugins/subnet/kubevirt.py`` for its objects,
-``Cluster.bridge`` for what it does inside a pod.
+which the API server checks against ``crds.py``, and ``Cluster.bridge`` for what it does inside a pod.
 """
 
 from __future__ import annotations
@@ -23,10 +23,10 @@ from ovnloom.agent import conflist, netns
 from ovnloom.agent.veth import host_end
 from ovnloom.sdk.names import ANNOTATION, MACHINE_PODS
 from tests.agent.node import Node, need_node, pod_namespace, sh
-from tests.e2e.cluster import crd_spec
 from tests.functional.apiserver import ApiServer
-from tests.functional.controller.conftest import CRDS, prepared_server, until
+from tests.functional.controller.conftest import prepared_server, until
 from tests.functional.controller.conftest import Cluster as ControlPlane
+from tests.functional.kubevirt import crds
 from tests.functional.ovn_server import Ovn
 from tests.plugins.subnet import kubevirt
 from tests.plugins.subnet.kubevirt import Manifest
@@ -73,26 +73,27 @@ class Cluster(ControlPlane):
 
     def create(self, manifest: Manifest) -> Manifest:
         """Returns it with its uid."""
+        if manifest["kind"] in kubevirt.PLURALS:
+            return crds.create(self.api, manifest)
         made: Manifest = self.make(_path(manifest).rpartition("/")[0], manifest)
         if "status" in manifest:
             self.report(made, manifest["status"])
         return made
 
     def report(self, manifest: Manifest, status: Manifest) -> None:
-        self.api.request("PATCH", f"{_path(manifest)}/status", {"status": status}, content_type=MERGE)
+        if manifest["kind"] in kubevirt.PLURALS:
+            crds.report(self.api, manifest, status)
+        else:
+            self.api.request("PATCH", f"{_path(manifest)}/status", {"status": status}, content_type=MERGE)
 
     def delete(self, manifest: Manifest) -> None:
         self.api.request("DELETE", _path(manifest))
 
     def install_kubevirt(self) -> None:
-        for kind, plural in kubevirt.PLURALS.items():
-            self.make(CRDS, crd_spec("kubevirt.io", "v1", kind, plural, "Namespaced"))
-        for plural in kubevirt.PLURALS.values():
-            self.api.wait_until_served(f"/apis/{kubevirt.API_VERSION}/{plural}")
+        crds.install(self.api)
 
     def remove_kubevirt(self) -> None:
-        for plural in kubevirt.PLURALS.values():
-            self.api.request("DELETE", f"{CRDS}/{plural}.kubevirt.io")
+        crds.remove(self.api)
 
     # pods
 

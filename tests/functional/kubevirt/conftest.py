@@ -4,4 +4,5 @@ from tests.functional.ovn_server import ovn
 from tests.thorough import FULL
 
 __all__ = ["ovn"]
-collect_ignore = [] if FULL else ["test_qemu.py"]  # it emulates a processor, and needs packages that nothing else does
+# One starts an API server of its own. The other emulates a processor, and needs packages that nothing else does.
+collect_ignore = [] if FULL else ["test_crds.py", "test_qemu.py"]
