@@ -17,7 +17,7 @@ from typer import Argument, Option
 from ovnloom.plugins.interconnect.leaving import forget_zone
 from ovnloom.plugins.interconnect.model import SECRET_NAME, ZONE_NAME
 from ovnloom.plugins.interconnect.settings import InterconnectConfig
-from ovnloom.sdk import ConfigError, shown
+from ovnloom.sdk import ClusterConfig, ConfigError, shown
 from ovnloom.sdk.commands import Kubeconfig, LogLevel, go_on_as
 
 Zone = Annotated[str, Argument(help="The az-name of a cluster.")]
@@ -26,7 +26,7 @@ Zone = Annotated[str, Argument(help="The az-name of a cluster.")]
 @dataclass(frozen=True, slots=True)
 class Commands:
     config: InterconnectConfig
-    namespace: str
+    cluster: ClusterConfig
 
     def controller(
         self,
@@ -39,7 +39,8 @@ class Commands:
     ) -> None:
         """ovn-ic-controller: joins the clusters that the ConfigMap ovn-ic-config names, and runs ovn-ic."""
         options = {"nb": nb, "sb": sb, "tls_folder": tls, "run": str(run), "kubeconfig": kubeconfig, "log_level": log_level}
-        go_on_as("ovnloom.plugins.interconnect.controller", {**options, "namespace": self.namespace, "use_tls": self.config.tls})
+        settings = {"namespace": self.cluster.namespace, "tunnel_type": self.cluster.tunnel_type, "use_tls": self.config.tls}
+        go_on_as("ovnloom.plugins.interconnect.controller", {**options, **settings})
 
     def certificate(
         self,

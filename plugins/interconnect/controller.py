@@ -45,11 +45,11 @@ class _RunningLink(NamedTuple):
 
 
 class IcController:
-    """*use_tls*: whether connections to the shared databases use TLS."""
+    """*use_tls*: whether connections to the shared databases use TLS. *tunnel_type*: that of this cluster."""
 
-    def __init__(self, client: Client, namespace: str, local: LocalOvn, *, use_tls: bool) -> None:
+    def __init__(self, client: Client, namespace: str, local: LocalOvn, *, use_tls: bool, tunnel_type: str) -> None:
         self._client, self._namespace, self._local, self._use_tls = client, namespace, local, use_tls
-        self._changed = asyncio.Event()
+        self._tunnel_type, self._changed = tunnel_type, asyncio.Event()
         kinds = {CONFIG_NAME: CONFIG_MAPS, STATUS_NAME: CONFIG_MAPS, SECRET_NAME: SECRETS}
         self._caches = {
             name: Cache(replace(kind, field_selector=f"metadata.name={name}"), lambda *_: self._changed.set())
@@ -92,7 +92,9 @@ class IcController:
         config_map = self._object(CONFIG_NAME)
         if config_map is None or not model.is_enabled(config_map.data):
             return None
-        return self._status.membership if any(model.errors(config_map.data)) else model.parse(config_map.data).membership
+        if any(model.errors(config_map.data, self._tunnel_type)):
+            return self._status.membership
+        return model.parse(config_map.data).membership
 
     async def _reconcile(self, group: asyncio.TaskGroup) -> None:
         wanted, joined = self._wanted_membership(), self._status.membership
@@ -196,6 +198,6 @@ def main(text: str) -> None:
 
     async def run() -> None:
         async with Client.load(options["kubeconfig"]) as client:
-            await IcController(client, options["namespace"], local, use_tls=options["use_tls"]).run()
+            await IcController(client, options["namespace"], local, use_tls=options["use_tls"], tunnel_type=options["tunnel_type"]).run()
 
     run_until_signal(run())

@@ -140,10 +140,12 @@ def parse(data: Mapping[str, str]) -> Config:
     return Config(membership, _entries(data, "gw-nodes"), data.get("auto-route", "").strip() == "true")
 
 
-def errors(data: Mapping[str, str]) -> Iterator[str]:
-    """A message for each key that is wrong or missing."""
+def errors(data: Mapping[str, str], tunnel_type: str) -> Iterator[str]:
+    """A message for each key that is wrong or missing in a cluster with this *tunnel_type*. Both controllers go by these."""
     if not is_enabled(data):
         return
+    if tunnel_type != "geneve":
+        yield f'data.enable-ic: clusters are joined by Geneve only, and this one has networking.TUNNEL_TYPE {tunnel_type}; write "false"'
     if (enabled := data.get("enable-ic", "").strip()) != "true":
         yield f'data.enable-ic: {shown(enabled)} is neither "true" nor "false"; write one of them'
     if (auto_route := data.get("auto-route", "").strip()) not in ("", "true", "false"):

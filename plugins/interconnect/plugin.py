@@ -48,10 +48,8 @@ class InterconnectPlugin(Plugin):
     @hookimpl
     def validate(self, obj: Object) -> Iterable[str]:
         if isinstance(obj, ConfigMap) and obj.metadata.name == CONFIG_NAME:
-            yield from model.errors(obj.data)
+            yield from model.errors(obj.data, self.cluster.tunnel_type)
             yield from map(Warn, model.unknown_keys(obj.data))
-            if model.is_enabled(obj.data) and self.cluster.tunnel_type != "geneve":
-                yield 'data.enable-ic: clusters are joined by Geneve only, and this one has networking.TUNNEL_TYPE vxlan; write "false"'
 
     @hookimpl
     def admission_warnings(self, obj: Object, view: View) -> Iterable[str]:
@@ -72,7 +70,10 @@ class InterconnectPlugin(Plugin):
         lease = view.address_of(obj) if isinstance(obj, Pod) else None
         name = obj.metadata.name if isinstance(obj, Subnet) else lease.subnet if lease else ""
         subnet, config_map = view.applied_subnet(name) if name else None, self._enabled_config(view)
-        if subnet is None or config_map is None or name == self.cluster.node_switch or any(model.errors(config_map.data)):
+        if subnet is None or config_map is None or name == self.cluster.node_switch:
+            return
+        if errors := list(model.errors(config_map.data, self.cluster.tunnel_type)):
+            yield from (f"other clusters: ConfigMap {CONFIG_NAME} is not applied: {error}" for error in errors)
             return
         config, status = model.parse(config_map.data), self._status(view)
         yield from (f"other clusters: {problem}" for problem in status.problems)
@@ -94,7 +95,7 @@ class InterconnectPlugin(Plugin):
 
     @hookimpl
     def commands(self) -> Mapping[str, Callable[..., None]]:
-        commands = Commands(self.config, self.cluster.namespace)
+        commands = Commands(self.config, self.cluster)
         return {"controller": commands.controller, "certificate": commands.certificate, "forget": commands.forget}
 
     def _enabled_config(self, view: View) -> ConfigMap | None:

@@ -141,7 +141,7 @@ class Zone(Cluster):
         program = self.ovn.words("env", f"OVN_RUNDIR={self.ovn.home}", "ovn-ic")
         local = LocalOvn(self.ovn.remote("nb"), self.ovn.remote("sb"), None, self.ovn.home, program)
         async with self.controller(*self.plugins), Client.load(str(self.api.kubeconfig)) as client:
-            task = asyncio.create_task(IcController(client, "kube-system", local, use_tls=True).run())
+            task = asyncio.create_task(IcController(client, "kube-system", local, use_tls=True, tunnel_type="geneve").run())
             try:
                 yield
             finally:

@@ -24,8 +24,8 @@ from ovnloom.agent.veth import host_end
 from ovnloom.sdk.names import ANNOTATION, MACHINE_PODS
 from tests.agent.node import Node, need_node, pod_namespace, sh
 from tests.functional.apiserver import ApiServer
-from tests.functional.controller.conftest import prepared_server, until
 from tests.functional.controller.conftest import Cluster as ControlPlane
+from tests.functional.controller.conftest import prepared_server, until
 from tests.functional.kubevirt import crds
 from tests.functional.ovn_server import Ovn
 from tests.plugins.subnet import kubevirt
