@@ -11,6 +11,7 @@ from msgspec.structs import replace as replace_struct
 from ovnloom.plugins.subnet import changes, crds, kept, machines, model, mtu, networks, reservations, rows
 from ovnloom.plugins.subnet.annotations import annotated_addresses, ignored_changes
 from ovnloom.plugins.subnet.candidates import bound_subnets, subnets_of_namespace, with_vpc
+from ovnloom.plugins.subnet.chassis import requested_chassis
 from ovnloom.plugins.subnet.fields import FIELDS
 from ovnloom.plugins.subnet.kubevirt import INSTANCES, MIGRATION_JOB, MIGRATIONS, VIRTUAL_MACHINES
 from ovnloom.plugins.subnet.metrics import of_subnets
@@ -441,7 +442,8 @@ class SubnetPlugin(Plugin):
             nodes = [sharing.spec.node_name for sharing in pods or [source]]
             if len(nodes) == 1 and meta.annotations.get(ACTIVATION_STRATEGY) and MIGRATION_JOB not in meta.annotations:
                 nodes *= 2  # Kube-OVN names the node twice, which turns the activation strategy on
-            yield rows.port(lease, meta.namespace, name, allowed, receives_unknown=unknown, options=rows.bound_on(nodes))
+            options = rows.bound_on(requested_chassis(nodes, self.cluster.node_switch, view))
+            yield rows.port(lease, meta.namespace, name, allowed, receives_unknown=unknown, options=options)
             if subnet.spec.vpc == self.cluster.router:
                 yield rows.node_group_member(lease, view.node_group(source.spec.node_name))
             if tenants.asks_to_route(source):  # the agent drops router advertisements of all other pods

@@ -18,11 +18,15 @@ from ovnloom.plugins.interconnect.agent import InterconnectAgent
 from ovnloom.plugins.interconnect.model import CONFIG_MAPS, Membership, RemotePort, Status
 from ovnloom.plugins.interconnect.plugin import InterconnectPlugin
 from ovnloom.plugins.interconnect.settings import InterconnectConfig
+from ovnloom.plugins.node.plugin import NodePlugin
+from ovnloom.plugins.subnet.plugin import SubnetPlugin
+from ovnloom.plugins.vpc.plugin import VpcPlugin
 from ovnloom.sdk import NODES, PODS, SUBNETS, ClusterConfig, net
 from ovnloom.sdk.names import CHASSIS, IC_GATEWAY_LABEL, REMOTE_TUNNELS
 from ovnloom.sdk.node import NftSet, OvsExternalId
 from ovnloom.sdk.testing import FakeCluster, cluster_with, node, pod
 from tests.cli.test_trace import traced
+from tests.plugins.subnet.test_live_migration import PORT, Machine
 from tests.plugins.vpc.objects import manifest
 
 GLOBAL, SWITCH, REMOTE = (f"00000000-0000-4000-8000-00000000000{number}" for number in (1, 2, 3))
@@ -223,6 +227,34 @@ def test_after_a_mistake_the_last_good_state_stays(change: dict[str, Any], messa
         assert learned(one) == {"10.17.0.0/16"} and gateways(one) == {"c2": 100, "c3": 99} and labelled(one) == {"n2", "n3"}
 
 
+def test_with_vxlan_the_config_map_is_refused() -> None:
+    cluster = FakeCluster(VpcPlugin, SubnetPlugin, NodePlugin, InterconnectPlugin, cluster=ClusterConfig(tunnel_type="vxlan"))
+    cluster.apply(node("n1", "192.0.2.1"), node("n2", "192.0.2.2", annotations={CHASSIS: "c2"}), node("n3", "192.0.2.3"), config())
+    assert "clusters are joined by Geneve only" in told(cluster) and not labelled(cluster)
+
+
+def test_a_port_on_two_nodes_names_their_chassis_while_the_cluster_is_joined() -> None:
+    cluster = joined()
+    machine = Machine(cluster)
+    machine.start("n2")
+
+    def requested() -> str:
+        options: Any = cluster.rows("Logical_Switch_Port")[PORT]["options"]
+        return str(options["requested-chassis"])
+
+    assert requested() == "n2"
+    machine.schedule("n3")
+    assert requested() == "c2,c3"
+    cluster.apply(config(enable_ic="false"))
+    assert requested() == "n2,n3"
+    cluster.apply(config())
+    assert requested() == "c2,c3"
+    for change in (config(), config(auto_route="yes")):
+        cluster.apply(change)
+        before = cluster.database.transactions
+        assert cluster.restarted().database.transactions == before
+
+
 def test_trace_and_explain_at_the_border() -> None:
     cluster = joined()
     cluster.apply(manifest("Subnet", "hidden", cidrBlock="10.50.0.0/24", disableInterConnection=True, namespaces=["shop"]))
@@ -239,6 +271,8 @@ def test_trace_and_explain_at_the_border() -> None:
     assert traced(cluster, "default/web", "10.17.0.9").desired.port == "node-n1"
     cluster.apply(manifest("Vpc", "ovn-cluster", staticRoutes=[{"cidr": "10.17.0.0/16", "nextHopIP": HOP}]))
     assert traced(cluster, "default/web", "10.17.0.9").desired.port == "ts-az2"
+    cluster.apply(config(auto_route="yes"))
+    assert "ovn-ic-config is not applied: data.auto-route" in str(cluster.ask("explain", PODS, "web", "default"))
 
 
 def test_of_two_clusters_with_one_address_one_moves() -> None:

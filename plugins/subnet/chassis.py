@@ -1,0 +1,26 @@
+"""What the option ``requested-chassis`` of a port calls the nodes."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+
+from ovnloom.sdk import NODES, SUBNETS, RowKey, View
+from ovnloom.sdk.names import CHASSIS, REMOTE_TUNNELS
+
+
+def requested_chassis(nodes: Sequence[str], join_subnet: str, view: View) -> Sequence[str]:
+    """The names of the *nodes*; those of their chassis if there are several and the cluster is joined to others.
+
+    ovn-northd binds a port with several nodes to another cluster's gateway if that has the host name of the first. It leaves a port with
+    one node to the ovn-controller of that name, so an ordinary pod need not depend on its Node.
+    """
+    if len(nodes) == 1 or not _is_joined(join_subnet, view):
+        return nodes
+    return [(node.metadata.annotations.get(CHASSIS) if (node := view.get(NODES, name)) else "") or name for name in nodes]
+
+
+def _is_joined(join_subnet: str, view: View) -> bool:
+    """The option has the pod rendered again when the cluster joins. The annotation outlasts a restart with an invalid ``ovn-ic-config``."""
+    if "ic-route-adv" in view.map_entries(RowKey("NB_Global", "."), "options"):
+        return True
+    return (join := view.get(SUBNETS, join_subnet)) is not None and REMOTE_TUNNELS in join.metadata.annotations
