@@ -247,6 +247,13 @@ def test_a_restored_machine_has_its_addresses_and_a_clone_has_others(cluster: Fa
     assert {part for pair in addresses.values() for part in pair}.isdisjoint(part for pair in clone.addresses.values() for part in pair)
 
 
+def test_a_changed_annotation_counts_from_the_next_start(db: Machine) -> None:
+    for address in ("10.16.0.15", "10.16.0.16"):
+        db.stop()
+        db.start(**{IP_ADDRESS: address})
+        assert db.addresses[PORT][0] == address and not db.cluster.failures
+
+
 def test_a_clone_does_not_get_the_fixed_address_of_its_stopped_original(cluster: FakeCluster) -> None:
     db, clone = Machine(cluster), Machine(cluster, "copy")
     db.start(**{IP_ADDRESS: "10.16.0.15"})
