@@ -239,6 +239,9 @@ def trace(
     output: Output = "text",
     flows: Annotated[str, typer.Option(help="File with the nodes' answers to --probes, or - for standard input.")] = "",
     probes: Annotated[bool, typer.Option("--probes", help="Only print the questions for the nodes.")] = False,
+    ask_nodes: Annotated[
+        bool, typer.Option("--ask-nodes", help="Print the questions and an empty line, then read the answers from standard input.")
+    ] = False,
     config: ConfigFile = None,
     kubeconfig: Kubeconfig = "",
     tls: TlsDir = "",
@@ -249,7 +252,11 @@ def trace(
     """
     from ovnloom.cli.trace import command, report
 
-    answers = _text_of(flows) if flows else None
+    def from_caller(questions: str) -> str:
+        print(questions, flush=True)
+        return _text_of("-")
+
+    answers = from_caller if ask_nodes else _text_of(flows) if flows else None
     live = Live(nb, sb, kubeconfig, tls, config)
     try:
         asked = command.TraceRequest.read(source, target, proto, family, more or ())

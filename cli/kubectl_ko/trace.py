@@ -5,6 +5,8 @@ from __future__ import annotations
 import re
 import subprocess
 import sys
+from contextlib import suppress
+from itertools import takewhile
 
 from ovnloom.cli.kubectl_ko.cluster import Cluster
 from ovnloom.cli.kubectl_ko.controller import ovnloom_argv
@@ -19,13 +21,16 @@ def trace(cluster: Cluster, words: list[str]) -> None:
         return
     if words and not re.search(r"/|^-|^[\d.]+$|:", words[0]):  # a pod's name alone: no node, no address, no option
         words = [f"default/{words[0]}", *words[1:]]
-    judge = ovnloom_argv(cluster, "trace", *words)
-    probes = subprocess.run([*judge, "--probes"], stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, check=False)
-    if probes.returncode:
-        sys.exit(probes.returncode)
-    answers = "".join(answered(cluster, *line.split("\t")) for line in probes.stdout.decode().splitlines() if line)
-    sys.stdout.flush()
-    sys.exit(subprocess.run([*judge, "--flows", "-"], input=answers.encode(), check=False).returncode)
+    with subprocess.Popen(ovnloom_argv(cluster, "trace", *words, "--ask-nodes"), stdin=subprocess.PIPE, stdout=subprocess.PIPE) as judge:
+        assert judge.stdin and judge.stdout
+        if not {"-h", "--help", "--probes"} & set(words):
+            questions = [line.decode().rstrip("\n").split("\t") for line in takewhile(bytes.strip, judge.stdout)]
+            answers = "".join(answered(cluster, *question) for question in questions)
+            with suppress(BrokenPipeError), judge.stdin:  # it has ended if the question is wrong
+                judge.stdin.write(answers.encode())
+        sys.stdout.flush()
+        sys.stdout.buffer.write(judge.stdout.read())
+    sys.exit(judge.returncode)
 
 
 def answered(cluster: Cluster, node: str, condition: str, flow: str) -> str:

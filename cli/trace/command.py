@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
 from functools import partial
 from typing import TYPE_CHECKING, cast
 
@@ -65,11 +65,16 @@ def causes(network: LogicalNetwork, rows: Mapping[str, tuple[RowKey, str]]) -> d
     return {hint: known.get(key) or Cause(key.table, key.key, detail=detail) for hint, (key, detail) in rows.items()}
 
 
-async def comparison(live: Live, asked: TraceRequest, flows: str | None) -> TraceComparison:
-    """*flows* is what the nodes printed. Raises ``Invalid``, ``TraceFailed``, ``ConfigError``."""
+async def comparison(live: Live, asked: TraceRequest, flows: str | Callable[[str], str] | None) -> TraceComparison:
+    """*flows* is what the nodes printed, or a function that gets that for the questions to them.
+
+    Raises ``Invalid``, ``TraceFailed``, ``ConfigError``.
+    """
     tracer = await make_tracer(live)
     made = tracer.desired(asked)
     await tracer.ask_southbound(made)
+    if callable(flows):
+        flows = flows(await _questions(tracer, made))
     if flows is not None:
         await tracer.add_node_answers(made, flows)
     return made
@@ -78,7 +83,11 @@ async def comparison(live: Live, asked: TraceRequest, flows: str | None) -> Trac
 async def probes(live: Live, asked: TraceRequest) -> str:
     """The questions to the nodes, one a line: node, condition of ``ovs-vsctl find Interface``, flow; tabs between. Raises as that."""
     tracer = await make_tracer(live)
-    return "".join(f"{probe}\n" for probe in await tracer.probes(tracer.desired(asked)))
+    return await _questions(tracer, tracer.desired(asked))
+
+
+async def _questions(tracer: Tracer, made: TraceComparison) -> str:
+    return "".join(f"{probe}\n" for probe in await tracer.probes(made))
 
 
 def exit_code(made: TraceComparison) -> int:
