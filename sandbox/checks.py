@@ -65,7 +65,8 @@ class Part:
 
 WITHOUT_CLUSTER = Part("tests without a cluster", tuple(f"--ignore={path}" for path in (ON_A_CLUSTER, *COMPUTING_TESTS)), SIDE_BY_SIDE)
 COMPUTING = Part("tests that only compute", COMPUTING_TESTS, ONE_FOR_EACH_PROCESSOR)
-SHARING = Part("tests side by side on a cluster", ("-m", "not alone", ON_A_CLUSTER), FEW_SIDE_BY_SIDE)
+SHARING = Part("tests side by side on a cluster", ("-m", "not alone and not changes_nodes", ON_A_CLUSTER), FEW_SIDE_BY_SIDE)
+CHANGING_NODES = Part("tests that change the nodes", ("-m", "changes_nodes", ON_A_CLUSTER), ("--numprocesses=2", *GROUPED))
 ALONE = Part("tests that need the cluster for themselves", ("-m", "alone", "--others-ran", ON_A_CLUSTER))
 MOST_AGAIN = 10  # tests of a part: more do not fail because the machine was busy
 
@@ -167,10 +168,11 @@ def run_all(plan: Plan, board: Board, *, install: bool) -> dict[str, int]:
         codes[SHARING.name] = run_pytest(plan, first_attempt(plan, SHARING))
         codes["Kubernetes' suite"] = 0 if specs.result() else FAILED
         computing = pool.submit(run_in_spare_time, plan, COMPUTING)  # one test at a time leaves processors idle
-        codes[ALONE.name] = run_pytest(plan, first_attempt(plan, ALONE))
+        for part in (CHANGING_NODES, ALONE):
+            codes[part.name] = run_pytest(plan, first_attempt(plan, part))
         codes[COMPUTING.name], output = computing.result()
         print(output, end="")
-    for part in (WITHOUT_CLUSTER, COMPUTING, SHARING, ALONE):
+    for part in (WITHOUT_CLUSTER, COMPUTING, SHARING, CHANGING_NODES, ALONE):
         if codes[part.name] == FAILED:
             codes[part.name] = second_attempt(plan, part, board)
     return codes

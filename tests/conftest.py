@@ -14,6 +14,7 @@ from hypothesis import HealthCheck, settings
 from hypothesis.configuration import set_hypothesis_home_dir
 
 from ovnloom.core.ovn import reserved
+from tests.thorough import FULL
 
 if "OVNLOOM_CACHE" in os.environ:  # what Hypothesis finds out about Unicode and the product's constants takes each process seconds
     set_hypothesis_home_dir(Path(os.environ["OVNLOOM_CACHE"]).expanduser() / "hypothesis")
@@ -23,6 +24,10 @@ settings.load_profile("patient")
 TOGETHER = {"tests/sandbox", "tests/chaos", *(f"tests/functional/{name}" for name in ("controller", "kube", "plan"))}
 # Files that run after another one in its process, because they share its API server.
 FOLLOWING = {f"tests/packaging/test_{name}.py": "tests/packaging/test_certificates.py" for name in ("cleanup", "leader")}
+# Or because they take the same network card of the nodes.
+FOLLOWING |= {
+    f"tests/e2e/test_{name}.py": "tests/e2e/test_vlans.py" for name in ("egress_gateway", "nat_gateway", "outside", "vpc_services")
+}
 # Begun first where there are several processes: none is left with one of these at the end.
 LONGEST = (
     *("tests/sandbox", "tests/chaos", "tests/cli/test_plugins.py", "tests/functional/kube", "tests/functional/explain/test_faults.py"),
@@ -46,9 +51,17 @@ def pytest_collect_directory(path: Path, parent: pytest.Collector) -> pytest.Col
     return None if (path / "__init__.py").exists() else Folder.from_parent(parent, path=path)
 
 
+def pytest_configure(config: pytest.Config) -> None:
+    config.addinivalue_line("markers", "on_demand: runs only with OVNLOOM_TESTS=full")
+    config.addinivalue_line("markers", "changes_nodes: on a cluster; stops nothing, but gives the nodes a bridge or a daemon")
+
+
 @pytest.hookimpl(tryfirst=True)  # before -m chooses
-def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
-    """Which tests stay in one process where there are several: those of a file, and those of ``TOGETHER``."""
+def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item]) -> None:
+    """Which tests run, and which stay in one process where there are several: those of a file, and those of ``TOGETHER``."""
+    if not FULL and (left_out := [item for item in items if item.get_closest_marker("on_demand")]):
+        config.hook.pytest_deselected(items=left_out)
+        items[:] = [item for item in items if item not in left_out]
     groups: dict[Path, str] = {}
     for item in items:
         if item.path not in groups:

@@ -34,10 +34,10 @@ class Workshop:
     def program(self, name: str) -> Path:
         return self._venv / "bin" / name
 
-    def run(self, *sections: str, folder: str = "") -> str:
-        """Runs the shell blocks of these sections of the page as one script; what they print. The first command that fails ends it."""
+    def run(self, *sections: str, folder: str = "", before: str = "") -> str:
+        """Runs *before* and the shell blocks of these sections of the page as one script; what they print. A failed command ends it."""
         parts = readme.sections(text("docs/plugins.md"))
-        return self.script("\n".join(block for section in sections for block in readme.blocks(parts[section], "sh")), folder)
+        return self.script(before + "\n".join(block for section in sections for block in readme.blocks(parts[section], "sh")), folder)
 
     def script(self, script: str, folder: str = "") -> str:
         """Runs *script* in *folder* of the home; what it prints."""

@@ -23,21 +23,13 @@ collect_ignore = [] if FULL else ["test_outages.py"]  # it takes ten minutes
 SIDE_BY_SIDE = {
     f"test_{name}.py"
     for name in (
-        *(
-            "admin_policy",
-            "bad_input",
-            "cni",
-            "connectivity",
-            "connectivity_in_vpc",
-            "image",
-            "kubectl",
-            "kubectl_ko",
-            "listeners",
-            "new_pods",
-        ),
-        *("node_networks", "pods", "policy", "pools", "reach", "services", "subnets", "tenants", "topology", "trace", "vpcs"),
+        *("admin_policy", "bad_input", "cni", "connectivity", "connectivity_in_vpc", "image", "kubectl", "kubectl_ko"),
+        *("listeners", "metallb_pools", "new_pods", "node_networks", "pods", "policy", "pools", "reach", "services", "subnets", "tenants"),
+        *("topology", "trace", "vpcs"),
     )
 }
+# Files whose tests stop nothing either, but give the nodes a bridge or a daemon, which those above would notice. They come after them.
+CHANGING_NODES = {f"test_{name}.py" for name in ("egress_gateway", "nat_gateway", "outside", "speaker", "vlans", "vpc_services")}
 
 
 def running_bed() -> Plan | None:
@@ -54,7 +46,9 @@ def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
     for item in items:
         if item.path.parent == HERE:
             item.add_marker(pytest.mark.e2e)
-            if item.path.name not in SIDE_BY_SIDE:
+            if item.path.name in CHANGING_NODES:
+                item.add_marker(pytest.mark.changes_nodes)
+            elif item.path.name not in SIDE_BY_SIDE:
                 item.add_marker(pytest.mark.alone)
     items.sort(key=lambda item: item.path == HERE / "test_rights.py")  # it looks back at all others
 

@@ -124,6 +124,7 @@ def test_a_node_without_an_agent_and_without_configuration(cluster: Cluster, nam
     cluster.steady()
     with moved(cluster, NODE, CONFIGURATION):
         cluster.create(pod_spec(namespace, "unplugged", node=NODE))
+        cluster.wait("condition=Ready=False", f"node/{NODE}")
         message = says(cluster, f"node/{NODE}", "ready", f"node {NODE} has no CNI configuration", "cni plugin not initialized")
         assert "writes it into /etc/cni/net.d when it can serve" in message
         says(cluster, f"pod/{namespace}/unplugged", "bound", f"is not attached on node {NODE}: node {NODE} has no CNI configuration")
@@ -137,10 +138,13 @@ def test_an_ovn_controller_that_hangs(cluster: Cluster, namespace: str) -> None:
     signal("STOP")
     try:
         cluster.create(pod_spec(namespace, "stuck", node=NODE))
+        [switch] = cluster.all("pod", SYSTEM, "--selector=app=ovs", f"--field-selector=spec.nodeName={NODE}")
+        cluster.wait("condition=Ready=False", f"pod/{switch['metadata']['name']}", namespace=SYSTEM)  # cheaper than explaining meanwhile
         says(cluster, f"pod/{namespace}/stuck", "bound", "pod kube-system/ovs-ovn-", f"on node {NODE} is not ready")
     finally:
         signal("CONT")
     cluster.pod(namespace, "stuck")
+    cluster.pod(SYSTEM, switch["metadata"]["name"])
     healthy(cluster, f"pod/{namespace}/stuck")
 
 

@@ -8,7 +8,9 @@ from itertools import count
 import pytest
 
 from ovnloom.sandbox.command import CommandFailed
-from tests.e2e.cluster import AGNHOST, PORT, Cluster, Json, Pod, crd_spec, curl, pod_spec, subnet_spec
+from tests.e2e.cluster import AGNHOST, PORT, Cluster, Json, Pod, curl, pod_spec, subnet_spec
+from tests.functional.kubevirt import crds
+from tests.plugins.subnet.kubevirt import machine as virtual_machine
 
 P = "ovn.kubernetes.io/"
 DNS = "10.96.0.10;10.96.0.11"
@@ -29,9 +31,9 @@ def machine(namespace: str, name: str, run: str, **more: object) -> Json:
 def kubevirt(cluster: Cluster, namespace: str) -> Iterator[None]:
     """The machine itself: without it a pod that names it as owner keeps nothing."""
     group, plural = "kubevirt.io", "virtualmachines"
-    cluster.create(crd_spec(group, "v1", "VirtualMachine", plural, "Namespaced"))
+    cluster.create(crds.definitions()["VirtualMachine"])
     cluster.wait("condition=Established", f"crd/{plural}.{group}")
-    cluster.create({"apiVersion": f"{group}/v1", "kind": "VirtualMachine", "metadata": {"name": "db", "namespace": namespace}})
+    cluster.create(virtual_machine("db", namespace))
     yield
     cluster.delete("crd", f"{plural}.{group}")
 

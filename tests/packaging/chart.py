@@ -67,3 +67,10 @@ def find(manifests: list[Manifest], kind: str, name: str) -> Manifest:
 
 def container(manifests: list[Manifest], kind: str, name: str) -> Manifest:
     return dict(find(manifests, kind, name)["spec"]["template"]["spec"]["containers"][0])
+
+
+# For a shell, before commands whose manifests an earlier one had validated: that takes Helm longer than all the rest.
+UNVALIDATED_HELM = """helm() {
+  case $1 in install | upgrade) command helm "$@" --disable-openapi-validation ;; *) command helm "$@" ;; esac
+}
+"""

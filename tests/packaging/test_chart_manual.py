@@ -16,7 +16,7 @@ from pathlib import Path
 import pytest
 
 from tests.conventions import repository
-from tests.packaging.chart import CHART
+from tests.packaging.chart import CHART, UNVALIDATED_HELM
 from tests.packaging.test_install import MERGE, SYSTEM, Cluster, cluster
 
 __all__ = ["cluster"]
@@ -76,27 +76,27 @@ def test_the_short_way_installs_the_image_that_was_pushed(installed: Cluster) ->
 
 def test_an_upgrade_keeps_ones_values(installed: Cluster, tmp_path: Path) -> None:
     before = central(installed)
-    run(installed, repository.blocks(repository.text("docs/upgrade.md"), "sh")[0], tmp_path)
+    run(installed, UNVALIDATED_HELM + repository.blocks(repository.text("docs/upgrade.md"), "sh")[0], tmp_path)
     assert central(installed) == before
 
 
 def test_an_image_of_another_name(installed: Cluster, tmp_path: Path) -> None:
     commands, _ = repository.blocks(PARTS["The image and its registry"], "sh")
     [pushed] = re.findall(r"(?m)^docker push (\S+)$", commands)
-    run(installed, commands, tmp_path)
+    run(installed, UNVALIDATED_HELM + commands, tmp_path)
     assert central(installed)[0] == pushed
 
 
 def test_keys_are_replaced(installed: Cluster, tmp_path: Path) -> None:
     before = installed.get(f"{SYSTEM}/secrets/kube-ovn-tls")["data"]
-    run(installed, repository.blocks(PARTS["Keys"], "sh")[0], tmp_path)
+    run(installed, UNVALIDATED_HELM + repository.blocks(PARTS["Keys"], "sh")[0], tmp_path)
     after = installed.get(f"{SYSTEM}/secrets/kube-ovn-tls")["data"]
     assert before.keys() == after.keys() and not set(before.values()) & set(after.values())
 
 
 def test_a_dead_master_is_followed_by_another_node(installed: Cluster, tmp_path: Path) -> None:
     commands, *_ = repository.blocks(RECOVERY["A dead master"], "sh")
-    run(installed, commands.replace("DEAD", MASTERS[0]).replace("NEW", NEW), tmp_path)
+    run(installed, UNVALIDATED_HELM + commands.replace("DEAD", MASTERS[0]).replace("NEW", NEW), tmp_path)
     assert central(installed)[1] == "10.1.0.2,10.1.0.3,10.1.0.4"
 
 

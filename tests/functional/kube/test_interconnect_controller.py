@@ -14,8 +14,9 @@ import pytest
 
 from ovnloom.sandbox.ready import until
 from tests.functional.apiserver import ApiServer
+from tests.thorough import on_demand
 
-pytestmark = pytest.mark.kube
+pytestmark = [pytest.mark.kube, on_demand]
 
 
 def test_with_vxlan_it_does_not_connect_to_the_shared_databases(apiserver: ApiServer, namespace: str, tmp_path: Path) -> None:
