@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Iterator
 
+from ovnloom.plugins.subnet.model import new_blocks, node_in
 from ovnloom.plugins.subnet.networks import addresses_of_node, unreachable_pods
 from ovnloom.plugins.subnet.routes import extra_routes
 from ovnloom.plugins.subnet.settings import SubnetConfig
@@ -32,7 +33,7 @@ class SubnetAgent(Plugin):
         yield from map(TunnelAddress, addresses_of_node(node)[0].values())
         if self.cluster.non_primary_cni:
             return
-        subnets = [(subnet, blocks) for subnet in view.list(SUBNETS) if (blocks := self._blocks(subnet))]
+        subnets = [(subnet, blocks) for subnet in view.list(SUBNETS) if (blocks := self._blocks(subnet, view))]
         yield from self._routes(node, subnets)
         yield from self._nat(subnets)
         if self.config.masquerade_services:
@@ -56,12 +57,17 @@ class SubnetAgent(Plugin):
                 raise Invalid(message)  # the last good answer stays
             yield PortExternalId(port, "encap-ip", addresses_of_node(node)[0][network])
 
-    def _blocks(self, subnet: Subnet) -> tuple[Network, ...]:
+    def _blocks(self, subnet: Subnet, view: View) -> tuple[Network, ...]:
         """The blocks of *subnet*, if nodes can reach it; see ``Subnet.reached_by_nodes``. If its gateway is outside, they must where they
         balance its Services.
+
+        Not a block of the nodes' own network, which a Subnet on a VLAN may share and a new one may name by mistake: a route to it would
+        cut the node off.
         """
         balanced = subnet.on_router and subnet.spec.enable_lb is False and subnet.spec.vpc == self.cluster.router
-        return subnet.applied_blocks if balanced or subnet.reached_by_nodes(self.cluster.router) else ()
+        blocks = subnet.applied_blocks if balanced or subnet.reached_by_nodes(self.cluster.router) else ()
+        unchecked = blocks if subnet.spec.vlan else new_blocks(subnet)
+        return tuple(block for block in blocks if block not in unchecked or not node_in(block, view))
 
     def _routes(self, node: Node, subnets: list[tuple[Subnet, tuple[Network, ...]]]) -> Iterator[HostState]:
         join = {str(block) for block in networks(node.metadata.annotations[CIDR])}

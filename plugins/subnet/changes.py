@@ -9,7 +9,6 @@ from collections.abc import Iterator
 import msgspec
 
 from ovnloom.plugins.subnet import kept
-from ovnloom.plugins.subnet.model import nodes_in
 from ovnloom.sdk import IPS, PODS, VPCS, AddressRequest, Ip, Pod, Subnet, View, Warn, net, shown
 
 IMMUTABLE = {  # fields of an IP object that cannot be changed: the attribute of ``Ip.spec`` and the field's name
@@ -44,12 +43,6 @@ def of_subnet(subnet: Subnet, old: Subnet | None, view: View, default_vpc: str) 
     if old is None and view.get(VPCS, name):
         yield f"metadata.name: {name} is the name of a Vpc; choose another one"
     yield from _foreign_namespaces(subnet, old, vpc, view) if vpc != default_vpc else ()
-    if not spec.vlan and vpc == default_vpc and (old is None or old.spec.cidr_block != spec.cidr_block):
-        for address in list(nodes_in(subnet, view))[:1]:
-            yield (
-                f"spec.cidrBlock: {spec.cidr_block} holds {address}, the address of a node, which its pods could not reach; "
-                "choose another block, or name a Vlan in spec.vlan"
-            )
     if old is None:
         return
     if bool(spec.cidr_block) != bool(old.spec.cidr_block):

@@ -127,6 +127,7 @@ class SubnetPlugin(Plugin):
         wrong = [*problems(obj, service_host=self.api_server, default_vpc=self.cluster.router), *self.unsupported.refused(obj)]
         yield from wrong
         yield from () if wrong else self._addresses_left_out(obj, view)
+        yield from () if wrong else model.node_network_errors(obj, view, self.cluster.router)
         yield from map(Warn, unknown_provider(obj.spec))
         for other in () if wrong else overlapping_subnets(obj, self.cluster.router, view):
             if precedence(other, view) < precedence(obj, view):

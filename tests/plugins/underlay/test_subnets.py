@@ -6,9 +6,11 @@ from typing import Any
 
 import pytest
 
+from ovnloom.plugins.subnet.agent import SubnetAgent
 from ovnloom.plugins.underlay.model import VLANS
 from ovnloom.sdk import IPS, PODS, SUBNETS
-from ovnloom.sdk.names import ANNOTATION, CIDR, GATEWAY, IP_ADDRESS, LOGICAL_ROUTER, MAC_ADDRESS
+from ovnloom.sdk.names import ANNOTATION, CIDR, GATEWAY, IP_ADDRESS, LOGICAL_ROUTER, MAC_ADDRESS, TUNNEL_ADDRESSES
+from ovnloom.sdk.node import Route
 from ovnloom.sdk.testing import FakeCluster, cluster_with, node, pod
 from tests.plugins.underlay.objects import in_network, network, subnet, vlan
 
@@ -107,6 +109,33 @@ def test_addresses_from_the_wire(cluster: FakeCluster) -> None:
 def test_no_pod_gets_the_address_of_a_node(cluster: FakeCluster) -> None:
     cluster.apply(in_network("n1", "10.70.0.2"), in_network("n2", "10.70.0.3"), subnet(), pod("a", "wire"))
     assert notes(cluster, "a")[IP_ADDRESS] == "10.70.0.4" and not cluster.failures
+
+
+def routed_to_pods(cluster: FakeCluster) -> set[str]:
+    return {route.destination for route in cluster.node_state(SubnetAgent) if isinstance(route, Route)}
+
+
+@pytest.mark.parametrize(
+    ("block", "spec", "message"),
+    [
+        ("192.0.2.0/24", {"vlan": ""}, "192.0.2.0/24 holds 192.0.2.1, the address of a node (n1)"),
+        ("192.0.2.2/31", {"vlan": ""}, "holds 192.0.2.2, the address of a node (n2)"),
+        ("198.51.100.0/24", {"vlan": ""}, "holds 198.51.100.3, the address of a node (n3)"),
+        ("192.0.2.0/24", {"logicalGateway": True}, "or leave out spec.logicalGateway"),
+        ("192.0.2.0/24", {"u2oInterconnection": True, "enableLb": False}, ""),
+    ],
+)
+def test_nodes_keep_the_route_to_their_own_network(cluster: FakeCluster, block: str, spec: dict[str, Any], message: str) -> None:
+    cluster.apply(node("n3", "192.0.2.9", annotations={TUNNEL_ADDRESSES: "198.51.100.3"}), subnet(cidr=block, **spec))
+    assert routed_to_pods(cluster) == {"10.16.0.0/16"}
+    assert message in told(cluster, "wire") and ("wire" in cluster.rows("Logical_Switch")) == (not message)
+
+
+def test_a_node_that_joins_later_takes_no_subnet_away(cluster: FakeCluster) -> None:
+    cluster.apply(subnet(vlan=""), pod("a", "wire"))
+    cluster.apply(node("n3", "10.70.0.200"))
+    for each in (cluster, cluster.restarted()):
+        assert "10.70.0.0/24" in routed_to_pods(each) and not each.failures
 
 
 def test_a_subnet_goes_without_its_vlan(cluster: FakeCluster) -> None:
