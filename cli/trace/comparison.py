@@ -13,7 +13,7 @@ from ovnloom.core.trace.flows import Answer, Probe
 from ovnloom.core.trace.hop import Arrival, Hop
 from ovnloom.core.trace.live import Binding, Database, TraceResult
 from ovnloom.core.trace.network import Cause, LogicalNetwork, Socket, read_socket, socket
-from ovnloom.core.trace.walk import Packet, PacketPath, Step, Verdict, follow
+from ovnloom.core.trace.walk import HOST_MAC, Packet, PacketPath, Step, Verdict, follow
 
 MAX_PODS = 4  # that pass a packet on, one after the other
 ON_GATEWAY = "cr-"  # before the name of a router port: its part on the gateway node (ovn-sb(5), chassisredirect)
@@ -137,14 +137,14 @@ class Tracer:
         """*way*, or that by another next hop if *trace* took one: which of several it is depends on a hash.
 
         A router may also have learned that a port of a physical network answers for a further address, and then sends it straight there.
+        And a frame for a host goes to all ports that take unknown addresses, of which *trace* names the first.
         """
         reached = self._network.ports.get(trace.port)
         if (
             way.last
             and self._ends_at_localnet(way)
-            and self._router_delivers_directly(way.last)
             and reached
-            and not self._network.holders(way.last.dst)
+            and (way.last.eth_dst == HOST_MAC or (self._router_delivers_directly(way.last) and not self._network.holders(way.last.dst)))
         ):
             return replace(way, port=reached.name) if reached.switch == self._network.ports[way.port].switch else way
         return next((other for other in self._by_each_next_hop(packet, way) if other.port == trace.port), way)
@@ -215,6 +215,8 @@ class Tracer:
             result.note = f"balanced to {backend_note}"
         if way.port in self._network.router_ports and trace.port == comparison.packet.inport:
             trace.port = result.port = way.port  # the router's own answer came back to who asked
+        if self._crosses_the_wire(way, trace, answer.node):
+            trace.port, trace.tunneled = way.port, True
         if trace.tunneled:
             router_port = trace.port.removeprefix(ON_GATEWAY)
             if trace.port not in self._network.ports and router_port in self._network.router_ports:
@@ -225,6 +227,13 @@ class Tracer:
             result.note, result.port = f"{result.note}, sent to {node}".removeprefix(", "), ""
         else:
             result.agrees = _same(way, trace)
+
+    def _crosses_the_wire(self, way: PacketPath, trace: TraceResult, node: str) -> bool:
+        """Whether *node* sends the packet into the physical network of a receiver on another node. No tunnel is used there."""
+        sent_to, receiver = self._network.ports.get(trace.port), self._network.ports.get(way.port)
+        if sent_to is None or receiver is None or sent_to.type != "localnet":
+            return False
+        return sent_to.switch == receiver.switch and receiver is not sent_to and self._resolver.node_of(receiver) not in ("", node)
 
     def _result(self, by: str, trace: TraceResult, logical: Mapping[str, live.Logical]) -> ComparedResult:
         deciding = logical.get(trace.flow)

@@ -10,11 +10,12 @@ from ovnloom.core import net
 from ovnloom.core.attachments import FIRST_INTERFACE, interfaces_of
 from ovnloom.core.errors import Invalid
 from ovnloom.core.kube.cache import Cache
-from ovnloom.core.kube.kinds import NODES, PODS, Node, Pod
+from ovnloom.core.kube.kinds import NODES, PODS, SUBNETS, Node, Pod, Subnet
 from ovnloom.core.kube.resource import Key, Object
 from ovnloom.core.names import (
     CHASSIS,
     CIDR,
+    DEFAULT_GATEWAY,
     DEFAULT_PROVIDER,
     DEFAULT_ROUTE,
     GATEWAY,
@@ -73,6 +74,8 @@ class Resolver:
             port, note = ways_in[dst], f"{src} is no address of the cluster: it comes in by Subnet {ways_in[dst].switch}"
         if port is None:
             self._require_one_holder(asked.target)
+        if target.port and (localnet := self._wire_to(target.port, port, src)):
+            port, note = localnet, f"{src} reaches Subnet {localnet.switch} through its physical network"
         if port is None and target.port and (port := self._remote_port_for_reply(target.port, dst, src)):
             note = f"{src} is an address of another cluster: it comes in by port {port.name}"
         if port is None:
@@ -126,7 +129,9 @@ class Resolver:
         if not isinstance(pod, Pod):
             return None
         providers = (provider for provider in interfaces_of(pod).values() if port_of(pod.metadata, provider) == port.name)
-        texts = pod.metadata.annotations.get(annotation_for(next(providers, DEFAULT_PROVIDER), GATEWAY), "").split(",")
+        provider = next(providers, DEFAULT_PROVIDER)
+        own, of_subnet = (pod.metadata.annotations.get(annotation_for(provider, key), "") for key in (DEFAULT_GATEWAY, GATEWAY))
+        texts = (own or of_subnet).split(",")
         return next((gateway for gateway in map(net.address, filter(net.is_address, texts)) if gateway.version == version), None)
 
     def _require_one_meaning(self, asked: TraceRequest, sender: Port, receiver: Port, address: Address) -> None:
@@ -246,6 +251,16 @@ class Resolver:
             if isinstance(node, Node) and str(address) in node.internal_ips:
                 return Endpoint((address,), self._network.ports.get(recorded_node_port(node.metadata)))
         return Endpoint((address,))
+
+    def _wire_to(self, target: Port, sender: Port | None, src: Address) -> Port | None:
+        """The localnet port by which a host or a node reaches *target*, if it is not by a router of OVN. Hosts have no port as *sender*."""
+        subnet = self._caches[SUBNETS.resource].get("", target.switch)
+        if not isinstance(subnet, Subnet) or (subnet.routed_by_vpc and not any(block.contains(src) for block in subnet.blocks)):
+            return None
+        nodes_have_route = subnet.on_router and subnet.spec.enable_lb is False  # they balance its Services
+        if sender and (sender.name != self._port_of_node(self.node_of(sender)) or nodes_have_route):
+            return None
+        return next((port for port in self._network.switches[target.switch].ports.values() if port.type == "localnet"), None)
 
     def _remote_port_for_reply(self, target: Port, target_address: Address, client: Address) -> Port | None:
         """The port of another cluster to which *target* would send its reply to *client*, if any."""

@@ -33,6 +33,7 @@ NUMBERS = {"tcp": 6, "udp": 17, "sctp": 132}
 MAX_HOPS = 16  # switches and routers: who passes more goes round in circles
 TTL = 64
 OUTSIDE_MAC = "02:00:00:00:00:01"  # stands for a sender in a physical network, whose MAC address OVN does not know
+HOST_MAC = "02:00:00:00:00:02"  # the same for a receiver
 
 
 class Verdict(Enum):
@@ -169,7 +170,10 @@ def framed(network: LogicalNetwork, packet: Packet) -> Packet:
     port = network.ports[packet.inport]
     out = _Walk(network, packet, PacketPath(), None).addressee(network.switches[port.switch])
     peer = network.router_ports.get(out.peer) if out else None
-    return replace(packet, eth_src=port.mac or OUTSIDE_MAC, eth_dst=peer.mac if peer else out.mac if out else "")
+    eth_dst = peer.mac if peer else out.mac if out else ""
+    if out and out.outside and out is not port:
+        eth_dst = HOST_MAC
+    return replace(packet, eth_src=port.mac or OUTSIDE_MAC, eth_dst=eth_dst)
 
 
 def deciding_rule(network: LogicalNetwork, switch: Switch, packet: Packet, direction: str, *, after_balancing: bool = False) -> Rule | None:
