@@ -527,6 +527,19 @@ def test_a_node_joins_and_leaves_by_its_label(site: Site) -> None:
 
 
 @pytest.mark.usefixtures("spare_nics")
+def test_annotations_of_nodes_name_a_nic_and_exclude(site: Site) -> None:
+    prefix = f"{SPARE}.provider-network.kubernetes.io/"
+    for node, key, value in (("node1", "exclude", "true"), ("node2", "interface", "eth4")):
+        site.cleanup.callback(site.cluster.kubectl, "annotate", "node", node, f"{prefix}{key}-")
+        site.cluster.kubectl("annotate", "node", node, f"{prefix}{key}={value}")
+    spare_network(site)
+    site.has_nodes(SPARE, "node2", "node3")
+    site.reaches(LOBBY_HOST, site.start(web("annotated", LOBBY, "node2")))
+    site.create(web("left-out", LOBBY, "node1"))
+    site.warns("left-out", "node node1 is not: choose another node")
+
+
+@pytest.mark.usefixtures("spare_nics")
 def test_exchanged_names(site: Site) -> None:
     """The node's address stays on the device called eth3, whichever that is."""
     cluster, [address, *_] = site.cluster, site.addresses(LOBBY_HOST, 240)
