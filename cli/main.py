@@ -239,8 +239,8 @@ def trace(
     output: Output = "text",
     flows: Annotated[str, typer.Option(help="File with the nodes' answers to --probes, or - for standard input.")] = "",
     probes: Annotated[bool, typer.Option("--probes", help="Only print the questions for the nodes.")] = False,
-    ask_nodes: Annotated[
-        bool, typer.Option("--ask-nodes", help="Print the questions and an empty line, then read the answers from standard input.")
+    probes_then_flows: Annotated[
+        bool, typer.Option("--probes-then-flows", help="Print the questions and an empty line, then read the answers from standard input.")
     ] = False,
     config: ConfigFile = None,
     kubeconfig: Kubeconfig = "",
@@ -256,14 +256,14 @@ def trace(
         print(questions, flush=True)
         return _text_of("-")
 
-    answers = from_caller if ask_nodes else _text_of(flows) if flows else None
+    answers = _text_of(flows) if flows else None
     live = Live(nb, sb, kubeconfig, tls, config)
     try:
         asked = command.TraceRequest.read(source, target, proto, family, more or ())
         if probes:
             print(asyncio.run(command.probes(live, asked)), end="")
             return
-        comparison = asyncio.run(command.comparison(live, asked, answers))
+        comparison = asyncio.run(command.comparison(live, asked, answers, from_caller if probes_then_flows else None))
     except command.FAILURES as error:
         print(f"ovnloom: {error}", file=sys.stderr)
         raise SystemExit(command.REFUSED) from None

@@ -75,6 +75,7 @@ KEPT_FOR = "ovnloom.io/kept-for"  # on IP objects: the uid of the StatefulSet wh
 # Between users who distrust each other, see core/tenants.py. Those on Namespaces only the cluster's owner can change.
 APPLIED_SPEC = "ovnloom.io/applied-rule"  # on rules for external addresses: the last good ``spec``, which stays while a change is wrong
 REACHED_THROUGH_NODE = "ovnloom.io/reached-through-node"  # on Subnets of other Vpcs: the addresses that their pods reach by their node
+ROUTED_BY_NODES = "ovnloom.io/routed-by-nodes"  # on Subnets: "false" if the last good spec gives nodes no route to its pods
 APPLIED_CIDR = "ovnloom.io/applied-cidr"  # on Subnets: the last good ``spec.cidrBlock``, which agents go by
 TENANTS = "ovnloom.io/tenants"  # on the default Subnet: what counts where the configuration does not say it; on our Namespace: what counts
 ALLOW_ANY_SENDER = "ovnloom.io/allow-port-security-off"  # "true": pods may send as others

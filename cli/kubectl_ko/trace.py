@@ -21,9 +21,11 @@ def trace(cluster: Cluster, words: list[str]) -> None:
         return
     if words and not re.search(r"/|^-|^[\d.]+$|:", words[0]):  # a pod's name alone: no node, no address, no option
         words = [f"default/{words[0]}", *words[1:]]
-    with subprocess.Popen(ovnloom_argv(cluster, "trace", *words, "--ask-nodes"), stdin=subprocess.PIPE, stdout=subprocess.PIPE) as judge:
+    with subprocess.Popen(
+        ovnloom_argv(cluster, "trace", *words, "--probes-then-flows"), stdin=subprocess.PIPE, stdout=subprocess.PIPE
+    ) as judge:
         assert judge.stdin and judge.stdout
-        if not {"-h", "--help", "--probes"} & set(words):
+        if not any(word.partition("=")[0] in ("-h", "--help", "--probes", "--flows") for word in words):
             questions = [line.decode().rstrip("\n").split("\t") for line in takewhile(bytes.strip, judge.stdout)]
             answers = "".join(answered(cluster, *question) for question in questions)
             with suppress(BrokenPipeError), judge.stdin:  # it has ended if the question is wrong

@@ -65,16 +65,16 @@ def causes(network: LogicalNetwork, rows: Mapping[str, tuple[RowKey, str]]) -> d
     return {hint: known.get(key) or Cause(key.table, key.key, detail=detail) for hint, (key, detail) in rows.items()}
 
 
-async def comparison(live: Live, asked: TraceRequest, flows: str | Callable[[str], str] | None) -> TraceComparison:
-    """*flows* is what the nodes printed, or a function that gets that for the questions to them.
+async def comparison(live: Live, asked: TraceRequest, flows: str | None, ask_nodes: Callable[[str], str] | None = None) -> TraceComparison:
+    """*flows* is what the nodes printed. Without it, *ask_nodes* gets the questions to them and returns that.
 
     Raises ``Invalid``, ``TraceFailed``, ``ConfigError``.
     """
     tracer = await make_tracer(live)
     made = tracer.desired(asked)
     await tracer.ask_southbound(made)
-    if callable(flows):
-        flows = flows(await _questions(tracer, made))
+    if flows is None and ask_nodes:
+        flows = ask_nodes(await _questions(tracer, made))
     if flows is not None:
         await tracer.add_node_answers(made, flows)
     return made

@@ -257,10 +257,15 @@ class Resolver:
         subnet = self._caches[SUBNETS.resource].get("", target.switch)
         if not isinstance(subnet, Subnet) or (subnet.routed_by_vpc and not any(block.contains(src) for block in subnet.blocks)):
             return None
-        nodes_have_route = subnet.on_router and subnet.spec.enable_lb is False  # they balance its Services
+        # they balance its Services, unless it is their own network
+        nodes_have_route = subnet.on_router and subnet.spec.enable_lb is False and not self._has_nodes(subnet)
         if sender and (sender.name != self._port_of_node(self.node_of(sender)) or nodes_have_route):
             return None
         return next((port for port in self._network.switches[target.switch].ports.values() if port.type == "localnet"), None)
+
+    def _has_nodes(self, subnet: Subnet) -> bool:
+        nodes = (node for node in self._caches[NODES.resource].all() if isinstance(node, Node))
+        return any(block.contains(net.address(address)) for node in nodes for address in node.internal_ips for block in subnet.blocks)
 
     def _remote_port_for_reply(self, target: Port, target_address: Address, client: Address) -> Port | None:
         """The port of another cluster to which *target* would send its reply to *client*, if any."""

@@ -30,7 +30,8 @@ class Marks:
     def mark_readers(self, read_key: ReadKey) -> None:
         """What *read_key* stands for has changed."""
         for reader in self.readers.of(read_key):
-            # These readers return the rules that protect a pod which was just rendered, so they must be in the same batch.
+            # Who read the parts of a port group, or the entries of a map column, returns rules that a pod which was just rendered needs.
+            # So they must be in the same batch.
             if read_key[0] in ("parts", "entries"):
                 self.queue.add_first(reader)
             elif read_key[0] == "addresses" and reader.resource == VPCS.resource:  # once for all its Subnets, not after each

@@ -256,7 +256,7 @@ class Rendering:
         skipped_plugins = frozenset[str]()
         for outcome in self.hook_calls.call("validate", key, obj, view):
             if outcome.error:
-                self._failed(key, outcome.plugin, outcome.error)
+                self._note_failure(key, outcome.plugin, outcome.error)
                 failed = self.plugins.with_dependents(outcome.plugin.name)
                 if isinstance(outcome.error, Invalid | Retry | Stale) or key in self.errors or self._needs(obj, outcome.plugin, failed):
                     return None
@@ -282,7 +282,7 @@ class Rendering:
         return plugin.critical or not dependents.isdisjoint(critical | addressing)
 
     def _assign_addresses(self, key: Key, obj: Object, view: View) -> bool:
-        """Gives *obj* the addresses that it requests. Returns whether it has them all."""
+        """Gives *obj* the addresses that it requests. Returns whether rendering goes on: not without one that it needs."""
         collected = collect_requests(partial(self.hook_calls.call, key=key, obj=obj, view=view))
         try:
             if collected and collected.error:
@@ -310,12 +310,12 @@ class Rendering:
             if not isinstance(error, Invalid | Retry) and (collected is None or collected.error is not error):
                 raise
             if collected:
-                self._failed(key, collected.plugin, error)
+                self._note_failure(key, collected.plugin, error)
             return False
         self.errors.pop(key, None)
         if collected and (refused or collected.refused or collected.failed):
             for plugin, failure in collected.failed:
-                self._failed(key, plugin, failure)
+                self._note_failure(key, plugin, failure)
             for request, refusal in (*collected.refused, *refused):
                 reason = refusal.reason if isinstance(refusal, Invalid) else "SubnetNotReady"
                 where = "" if request.provider in (DEFAULT_PROVIDER, NO_ATTACHMENT) else f"network {request.provider}: "
@@ -327,7 +327,8 @@ class Rendering:
         publishable, contributed_before = True, self._store.plugins_of(key)
         for outcome in self.hook_calls.call("desired_state", key, obj, view, not_asked=skipped_plugins):
             if outcome.error:
-                publishable &= self._failed(key, outcome.plugin, outcome.error)
+                self._note_failure(key, outcome.plugin, outcome.error)
+                publishable &= not self._holds_back(key, outcome.plugin)
                 failed.add(outcome.plugin.name)
             else:
                 rendered_by.add(outcome.plugin.name)
@@ -359,8 +360,8 @@ class Rendering:
         if view.warnings:
             self.warnings[key] = tuple(view.warnings)
 
-    def _failed(self, key: Key, plugin: Plugin, error: Exception) -> bool:
-        """Handles the *error* of a plugin. Its former contributions stay. Returns whether the object may be published nevertheless."""
+    def _note_failure(self, key: Key, plugin: Plugin, error: Exception) -> None:
+        """Handles the *error* of a plugin. Its former contributions stay."""
         if isinstance(error, Invalid):
             self.errors[key] = [str(error)]
             self.report.add_invalid(key, error.reason, str(error))
@@ -372,10 +373,12 @@ class Rendering:
             log.error("plugin.failed", plugin=plugin.name, object=str(key), exc_info=error)
             message = f"plugin {plugin.name} failed: {type(error).__name__}: {error}"
             self.report.add(key, "PluginFailed", message, retry=self.retries.next(key), plugin=plugin.name)
-        if plugin.critical and plugin.name not in self._store.plugins_of(key):
+        if self._holds_back(key, plugin):
             self._publisher.block(key)
-            return False
-        return True
+
+    def _holds_back(self, key: Key, failed: Plugin) -> bool:
+        """Whether *key* is not published while the plugin *failed* fails: it is critical, and has no former contributions."""
+        return failed.critical and failed.name not in self._store.plugins_of(key)
 
     def _note_rendered(self, owner_tags: list[str]) -> None:
         if not self.in_full_pass:  # else the end of the pass looks at all rows

@@ -10,7 +10,7 @@ from ovnloom.core.kube.kinds import IPS, NODES, PODS, VPCS
 from ovnloom.core.kube.resource import Key, Kind, Object
 from ovnloom.core.names import ALLOCATED
 
-FIRST, NEW_PODS = "first", ""  # take the place of a kind
+FIRST, NEW_PODS = "first", ""  # ranks in the queue that are no kind
 
 
 class WorkQueue:

@@ -19,7 +19,8 @@ import aiohttp
 import httptools
 
 KEPT_FOR = 30.0  # seconds without a request; the API server closes such a connection after 90
-BUFFER_SIZE = 32 * 1024  # bytes: two records of TLS
+# Bytes. More than asyncio reads from a socket at once: when a TLS connection closes, it drops what does not fit.
+BUFFER_SIZE = 512 * 1024
 _REPEATABLE = frozenset({"GET", "PUT", "DELETE"})  # idempotent methods
 
 
@@ -30,14 +31,13 @@ class Answer(NamedTuple):
 
 
 class _Connection(asyncio.BufferedProtocol):
-    """One request at a time. It reads into a buffer of its own: asyncio would allocate 256 KiB for each read."""
+    """One request at a time. It reads into *buffer*, which all connections share: asyncio would allocate 256 KiB for each read."""
 
-    def __init__(self, closed: Callable[[_Connection], None]) -> None:
-        self._closed = closed
+    def __init__(self, closed: Callable[[_Connection], None], buffer: memoryview) -> None:
+        self._closed, self._buffer = closed, buffer
         self._parser = httptools.HttpResponseParser(self)
         self._answer: asyncio.Future[Answer] | None = None
         self._retry_after, self._body, self._has_length, self._began = "", list[bytes](), False, False
-        self._buffer = memoryview(bytearray(BUFFER_SIZE))
         self._loop = asyncio.get_running_loop()
         self._deadline = 0.0
         self._timer: asyncio.TimerHandle | None = None  # one for many requests: it may be due before the deadline
@@ -58,9 +58,9 @@ class _Connection(asyncio.BufferedProtocol):
         self._stop_timer()
         self._transport.abort()
 
-    def _check_deadline(self, now: float) -> None:
+    def _check_deadline(self, due_at: float) -> None:
         self._timer = None
-        if self._deadline <= now:
+        if self._deadline <= due_at:
             self._fail(TimeoutError())
         elif self._answer and not self._answer.done():
             self._timer = self._loop.call_at(self._deadline, self._check_deadline, self._deadline)
@@ -148,6 +148,7 @@ class Connections:
         self._headers = "".join(f"{name}: {value}\r\n" for name, value in {"Host": parts.netloc, **headers}.items())
         self._idle: deque[tuple[float, _Connection]] = deque()  # since when
         self._open: set[_Connection] = set()
+        self._buffer = memoryview(bytearray(BUFFER_SIZE))
         self._timer: asyncio.TimerHandle | None = None
 
     async def ask(
@@ -220,7 +221,7 @@ class Connections:
                     addresses, happy_eyeballs_delay=0.25, interleave=1, socket_factory=self._socket_factory
                 )
                 _, connection = await loop.create_connection(
-                    lambda: _Connection(self._open.discard), sock=connected, ssl=self._tls, server_hostname=self._server_name
+                    lambda: _Connection(self._open.discard, self._buffer), sock=connected, ssl=self._tls, server_hostname=self._server_name
                 )
         except TimeoutError as error:
             raise aiohttp.ConnectionTimeoutError from error

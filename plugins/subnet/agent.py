@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Iterator
 
-from ovnloom.plugins.subnet.model import new_blocks, node_in
 from ovnloom.plugins.subnet.networks import addresses_of_node, unreachable_pods
+from ovnloom.plugins.subnet.node_network import routable_blocks
 from ovnloom.plugins.subnet.routes import extra_routes
 from ovnloom.plugins.subnet.settings import SubnetConfig
 from ovnloom.sdk import NODES, PODS, SUBNETS, Invalid, Kind, Node, Object, Plugin, Pod, Subnet, View, hookimpl
@@ -60,14 +60,9 @@ class SubnetAgent(Plugin):
     def _blocks(self, subnet: Subnet, view: View) -> tuple[Network, ...]:
         """The blocks of *subnet*, if nodes can reach it; see ``Subnet.reached_by_nodes``. If its gateway is outside, they must where they
         balance its Services.
-
-        Not a block of the nodes' own network, which a Subnet on a VLAN may share and a new one may name by mistake: a route to it would
-        cut the node off.
         """
         balanced = subnet.on_router and subnet.spec.enable_lb is False and subnet.spec.vpc == self.cluster.router
-        blocks = subnet.applied_blocks if balanced or subnet.reached_by_nodes(self.cluster.router) else ()
-        unchecked = blocks if subnet.spec.vlan else new_blocks(subnet)
-        return tuple(block for block in blocks if block not in unchecked or not node_in(block, view))
+        return routable_blocks(subnet, view) if balanced or subnet.reached_by_nodes(self.cluster.router) else ()
 
     def _routes(self, node: Node, subnets: list[tuple[Subnet, tuple[Network, ...]]]) -> Iterator[HostState]:
         join = {str(block) for block in networks(node.metadata.annotations[CIDR])}

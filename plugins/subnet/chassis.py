@@ -20,7 +20,10 @@ def requested_chassis(nodes: Sequence[str], join_subnet: str, view: View) -> Seq
 
 
 def _is_joined(join_subnet: str, view: View) -> bool:
-    """The option has the pod rendered again when the cluster joins. The annotation outlasts a restart with an invalid ``ovn-ic-config``."""
+    """Reading ``ic-route-adv`` renders the pod again when the cluster joins.
+
+    The annotation of the join Subnet outlasts a restart with an invalid ``ovn-ic-config``.
+    """
     if "ic-route-adv" in view.map_entries(RowKey("NB_Global", "."), "options"):
         return True
     return (join := view.get(SUBNETS, join_subnet)) is not None and REMOTE_TUNNELS in join.metadata.annotations

@@ -8,8 +8,8 @@ from functools import lru_cache
 import msgspec
 from msgspec.structs import replace
 
-from ovnloom.sdk import NODES, VPCS, Subnet, View, net, readable
-from ovnloom.sdk.names import APPLIED_CIDR, DEFAULT_PROVIDER, OUTSIDE, TUNNEL_ADDRESSES, in_ovn
+from ovnloom.sdk import NODES, VPCS, Subnet, View, net
+from ovnloom.sdk.names import DEFAULT_PROVIDER, OUTSIDE, in_ovn
 from ovnloom.sdk.net import complete_gateway, family
 from ovnloom.sdk.net import networks as blocks
 
@@ -84,38 +84,6 @@ def nodes_in(subnet: Subnet, view: View) -> Mapping[str, str]:
     """The addresses of nodes in the blocks of *subnet*, each with the name of its node."""
     of_all = ((address, node.metadata.name) for node in view.list(NODES) for address in node.internal_ips)
     return {address: node for address, node in of_all if any(block.contains(net.address(address)) for block in subnet.blocks)}
-
-
-def node_in(block: net.Network, view: View) -> tuple[str, str] | None:
-    """A node that is reached at an address in *block*, also by tunnels, and that address."""
-    for node in view.list(NODES):
-        tunnels = map(readable, node.metadata.annotations.get(TUNNEL_ADDRESSES, "").split(","))
-        for address in (*node.internal_ips, *tunnels):
-            if address and block.contains(net.address(address)):
-                return node.metadata.name, address
-    return None
-
-
-def new_blocks(subnet: Subnet) -> list[net.Network]:
-    """The blocks of *subnet* that the controller has not applied."""
-    applied = subnet.applied_blocks if APPLIED_CIDR in subnet.metadata.annotations else ()
-    return [block for block in subnet.blocks if block not in applied]
-
-
-def node_network_errors(subnet: Subnet, view: View, default_vpc: str) -> Iterator[str]:
-    """Complains about a new block that holds the address of a node: the nodes' route to its pods would cut them off from each other.
-
-    A block that is in use stays, whichever nodes join later.
-    """
-    for block in new_blocks(subnet) if subnet.reached_by_nodes(default_vpc) else ():
-        adopted = APPLIED_CIDR not in subnet.metadata.annotations and view.addresses_in_use(subnet.metadata.name)
-        if not adopted and (found := node_in(block, view)):
-            node, address = found
-            alternative = "leave out spec.logicalGateway" if subnet.spec.vlan else "name a Vlan in spec.vlan"
-            yield (
-                f"spec.cidrBlock: {block} holds {address}, the address of a node ({node}), which nobody could reach any more; "
-                f"choose another block, or {alternative}"
-            )
 
 
 def reserved_addresses(subnet: Subnet, view: View) -> Mapping[str, str]:

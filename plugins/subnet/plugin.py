@@ -8,7 +8,7 @@ from dataclasses import replace
 
 from msgspec.structs import replace as replace_struct
 
-from ovnloom.plugins.subnet import changes, crds, kept, machines, model, mtu, networks, reservations, rows
+from ovnloom.plugins.subnet import changes, crds, kept, machines, model, mtu, networks, node_network, reservations, rows
 from ovnloom.plugins.subnet.annotations import annotated_addresses, ignored_changes
 from ovnloom.plugins.subnet.candidates import bound_subnets, subnets_of_namespace, with_vpc
 from ovnloom.plugins.subnet.chassis import requested_chassis
@@ -79,6 +79,7 @@ from ovnloom.sdk.names import (
     MAC_ADDRESS,
     MACHINE_PODS,
     MAY_ROUTE,
+    ROUTED_BY_NODES,
     ROUTES,
     TENANTS,
     TUNNEL_NETWORK,
@@ -128,7 +129,7 @@ class SubnetPlugin(Plugin):
         wrong = [*problems(obj, service_host=self.api_server, default_vpc=self.cluster.router), *self.unsupported.refused(obj)]
         yield from wrong
         yield from () if wrong else self._addresses_left_out(obj, view)
-        yield from () if wrong else model.node_network_errors(obj, view, self.cluster.router)
+        yield from () if wrong else node_network.errors(obj, view, self.cluster)
         yield from map(Warn, unknown_provider(obj.spec))
         for other in () if wrong else overlapping_subnets(obj, self.cluster.router, view):
             if precedence(other, view) < precedence(obj, view):
@@ -308,14 +309,14 @@ class SubnetPlugin(Plugin):
         """A request for each network of *pod*. Only that of ``eth0`` has to be met: the pod starts without the others, and its author is
         told. Where another CNI plugin makes ``eth0``, none has to be.
         """
-        networks, problems = attachments(pod, view)
+        wanted, problems = attachments(pod, view)
         for message in problems:
             view.warn(message, INVALID_NETWORK)
-        needed = networks[:1]
+        needed = wanted[:1]
         if self.cluster.non_primary_cni:
-            needed, networks = (), tuple(network for network in networks if network.provider != DEFAULT_PROVIDER)
+            needed, wanted = (), tuple(network for network in wanted if network.provider != DEFAULT_PROVIDER)
         requests = [machines.with_mac_of_guest(self._request(pod, view, attachment), pod, view) for attachment in needed]
-        for attachment in networks[len(needed) :]:
+        for attachment in wanted[len(needed) :]:
             try:
                 requests.append(replace_struct(self._request(pod, view, attachment), optional=True))
             except Invalid as invalid:
@@ -361,6 +362,8 @@ class SubnetPlugin(Plugin):
         yield from (SpecDefault(target, field, value) for field, value in missing.items())
         yield Finalizer(target)
         annotations = {APPLIED_CIDR: str(missing.get("cidrBlock", subnet.spec.cidr_block))}
+        if not subnet.reached_by_nodes(self.cluster.router):
+            annotations[ROUTED_BY_NODES] = "false"
         if name == self.cluster.default_subnet:
             annotations[TENANTS] = tenants.answer(self.cluster, view)
         yield Annotations(target, annotations)

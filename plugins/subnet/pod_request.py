@@ -94,8 +94,8 @@ def _first_free(choices: tuple[tuple[str, ...], ...], subnets: tuple[str, ...], 
         if not held:
             return choice
         holders += held
-    for port in holders:
-        view.lease(port)
+    for holder in holders:
+        view.lease(holder)  # core notes what is read, and renders the pod again when it changes
     if len(choices) > 1:
         raise Invalid(
             NotYet(

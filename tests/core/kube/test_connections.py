@@ -3,14 +3,19 @@
 from __future__ import annotations
 
 import asyncio
+import socket
+import ssl
+import subprocess
 from collections.abc import AsyncIterator, Awaitable, Callable
 from contextlib import asynccontextmanager, suppress
+from pathlib import Path
 
 import aiohttp
 import pytest
 
 from ovnloom.core.kube import connections
 from ovnloom.core.kube.connections import Connections
+from ovnloom.core.process.listen import NEW_KEY
 
 LENGTH = b"HTTP/1.1 200 OK\r\nContent-Length: 2\r\n\r\nok"
 
@@ -125,10 +130,23 @@ async def test_each_request_on_a_connection_has_its_own_deadline() -> None:
         assert asyncio.get_running_loop().time() >= started + 0.79 and server.opened == 1
 
 
-async def test_an_answer_may_be_larger_than_the_buffer() -> None:
-    body = bytes(range(5)) * connections.BUFFER_SIZE
-    async with serving(b"HTTP/1.1 200 OK\r\nContent-Length: %d\r\n\r\n%b" % (len(body), body)) as (_, made):
-        assert await ask(made) == (200, body)
+async def test_a_large_answer_is_whole_although_tls_ends_right_after_it(tmp_path: Path) -> None:
+    words = ["openssl", "req", "-x509", *NEW_KEY, "-subj", "/CN=api", "-addext", "subjectAltName=IP:127.0.0.1"]
+    await asyncio.to_thread(subprocess.run, [*words, "-keyout", "key", "-out", "cert"], cwd=tmp_path, check=True, capture_output=True)
+    tls = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
+    tls.load_cert_chain(tmp_path / "cert", tmp_path / "key")
+    body = bytes(range(5)) * 500_000
+
+    def answer_and_close() -> None:
+        with tls.wrap_socket(listener.accept()[0], server_side=True) as accepted:
+            accepted.recv(4096)
+            accepted.sendall(b"HTTP/1.1 200 OK\r\nContent-Length: %d\r\nConnection: close\r\n\r\n%b" % (len(body), body))
+
+    with socket.create_server(("127.0.0.1", 0)) as listener:
+        made = Connections(f"https://127.0.0.1:{listener.getsockname()[1]}", {}, tls=ssl.create_default_context(cafile=tmp_path / "cert"))
+        _, (status, received) = await asyncio.gather(asyncio.to_thread(answer_and_close), ask(made))
+        made.close()
+    assert status == 200 and received == body
 
 
 @pytest.mark.parametrize("answer", [b"SSH-2.0-OpenSSH_9.2\r\n", b"HTTP/1.1 200 OK\r\nContent-Length: 9\r\nConnection: close\r\n\r\nok"])

@@ -9,7 +9,7 @@ import pytest
 from ovnloom.plugins.subnet.agent import SubnetAgent
 from ovnloom.plugins.underlay.model import VLANS
 from ovnloom.sdk import IPS, PODS, SUBNETS
-from ovnloom.sdk.names import ANNOTATION, CIDR, GATEWAY, IP_ADDRESS, LOGICAL_ROUTER, MAC_ADDRESS, TUNNEL_ADDRESSES
+from ovnloom.sdk.names import ANNOTATION, APPLIED_CIDR, CIDR, GATEWAY, IP_ADDRESS, LOGICAL_ROUTER, MAC_ADDRESS, TUNNEL_ADDRESSES
 from ovnloom.sdk.node import Route
 from ovnloom.sdk.testing import FakeCluster, cluster_with, node, pod
 from tests.plugins.underlay.objects import in_network, network, subnet, vlan
@@ -131,8 +131,29 @@ def test_nodes_keep_the_route_to_their_own_network(cluster: FakeCluster, block: 
     assert message in told(cluster, "wire") and ("wire" in cluster.rows("Logical_Switch")) == (not message)
 
 
-def test_a_node_that_joins_later_takes_no_subnet_away(cluster: FakeCluster) -> None:
-    cluster.apply(subnet(vlan=""), pod("a", "wire"))
+@pytest.mark.parametrize(
+    ("before", "after"),
+    [({}, {"vlan": ""}), ({}, {"logicalGateway": True}), ({"vlan": "", "vpc": "blue"}, {"vlan": "", "vpc": "ovn-cluster"})],
+)
+def test_no_edit_makes_nodes_route_their_own_network(cluster: FakeCluster, before: dict[str, Any], after: dict[str, Any]) -> None:
+    cluster.apply({"apiVersion": "kubeovn.io/v1", "kind": "Vpc", "metadata": {"name": "blue"}}, subnet(cidr="192.0.2.0/24", **before))
+    assert "wire" in cluster.rows("Logical_Switch")
+    cluster.apply(subnet(cidr="192.0.2.0/24", **after))
+    assert "192.0.2.0/24 holds 192.0.2.1" in told(cluster, "wire")
+    for each in (cluster, cluster.restarted()):
+        assert routed_to_pods(each) == {"10.16.0.0/16"}
+
+
+def test_a_block_in_use_does_not_grow_over_the_nodes_when_the_annotations_are_dropped(cluster: FakeCluster) -> None:
+    cluster.apply(subnet(cidr="192.0.3.0/24", vlan=""), pod("a", "wire"))
+    grown = subnet(cidr="192.0.2.0/23", vlan="", gateway="192.0.3.1")
+    cluster.apply(grown | {"metadata": {"name": "wire", "annotations": {APPLIED_CIDR: None}}})
+    assert "192.0.2.0/23 holds 192.0.2.1" in told(cluster, "wire") and "192.0.2.0/23" not in routed_to_pods(cluster)
+
+
+@pytest.mark.parametrize("spec", [{"vlan": ""}, {"logicalGateway": True}])
+def test_a_node_that_joins_later_takes_no_subnet_away(cluster: FakeCluster, spec: dict[str, Any]) -> None:
+    cluster.apply(subnet(**spec), pod("a", "wire"))
     cluster.apply(node("n3", "10.70.0.200"))
     for each in (cluster, cluster.restarted()):
         assert "10.70.0.0/24" in routed_to_pods(each) and not each.failures
