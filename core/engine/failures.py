@@ -127,6 +127,7 @@ class CircuitBreakers:
         self._population = population
         self._breakers: dict[BreakerKey, _CircuitBreaker] = {}
         self.tripped: dict[BreakerKey, None] = {}
+        self.affected: set[Key] = set()  # objects that may be failing or waiting
 
     def refuses(self, breaker_key: BreakerKey, key: Key, now: float) -> bool:
         """Whether the plugin is not to be asked about *key* now."""
@@ -134,12 +135,14 @@ class CircuitBreakers:
         if breaker is None or breaker.paused_until is None or now >= breaker.paused_until:
             return False
         breaker.waiting[key] = None
+        self.affected.add(key)
         return True
 
     def failed(self, breaker_key: BreakerKey, key: Key, now: float) -> str:
         """A call raised. Returns ``"tripped"`` if the plugin is paused now, ``"again"`` if this was the probe, else ``""``."""
         breaker = self._breakers.setdefault(breaker_key, _CircuitBreaker())
         breaker.failing[key] = None
+        self.affected.add(key)
         if breaker.paused_until is not None:
             breaker.paused_until = now + TRIPPED_FOR
             breaker.waiting[key] = None
@@ -171,12 +174,20 @@ class CircuitBreakers:
         over = [b for b in breakers if b.paused_until is not None and now >= b.paused_until and b.waiting]
         return [next((key for key in b.waiting if key not in b.failing), next(iter(b.waiting))) for b in over]
 
-    def forget(self, key: Key) -> None:
-        """*key* is gone."""
-        for breaker in self._breakers.values():
-            if breaker.failing or breaker.waiting:
-                breaker.failing.pop(key, None)
-                breaker.waiting.pop(key, None)
+    def forget(self, key: Key, still_called: Callable[[BreakerKey], bool] = lambda _: False) -> None:
+        """*key* is gone, but for the hooks that are *still_called* for it. A pause ends with the last object that failed or waited."""
+        self.affected.discard(key)
+        for breaker_key, breaker in self._breakers.items():
+            if key not in breaker.failing and key not in breaker.waiting:
+                continue
+            if still_called(breaker_key):
+                self.affected.add(key)
+                continue
+            breaker.failing.pop(key, None)
+            breaker.waiting.pop(key, None)
+            if not breaker.failing and not breaker.waiting:
+                breaker.paused_until = None
+                self.tripped.pop(breaker_key, None)
 
     def counts(self, breaker_key: BreakerKey) -> tuple[int, int]:
         """For how many objects the calls fail, and for how many they were made."""

@@ -103,6 +103,32 @@ def test_raises_on_most_objects_it_is_tripped_and_then_probed() -> None:
     assert not world.engine.breakers.tripped
 
 
+class Annotated(Switches):
+    only_annotated = {NAMESPACES: ["example.com/switch"]}
+    fails = BUG
+
+
+@pytest.mark.parametrize("count", [1, 2 * MIN_CALLED])
+@pytest.mark.parametrize("deleted", [False, True])
+def test_a_plugin_fails_no_more_when_it_is_asked_about_nothing(count: int, deleted: bool) -> None:
+    """The objects are deleted, or lose the annotation. No call can succeed then, and the alert has to end all the same."""
+    world, _ = made(Annotated)
+    names = [f"n{n:03}" for n in range(count)]
+
+    def annotated(name: str, value: str | None) -> dict[str, Any]:
+        return {**namespace(name), "metadata": {"name": name, "annotations": {"example.com/switch": value}}}
+
+    world.apply(*(annotated(name, "yes") for name in names))
+    breakers = world.engine.breakers
+    assert breakers.failing()["switches"] and bool(breakers.tripped) == (count > MIN_CALLED)
+    for name in names:
+        if deleted:
+            world.delete(NAMESPACES, name)
+        else:
+            world.apply(annotated(name, None))
+    assert not any(breakers.failing().values()) and not breakers.tripped
+
+
 def test_a_tripped_plugin_that_is_critical_holds_back_what_is_new_and_nothing_else() -> None:
     world, plugin = broken(Critical, Switches)
     assert not any(annotations(world, f"n{n:03}") for n in range(100))
