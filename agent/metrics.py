@@ -26,6 +26,8 @@ class CniMetrics:
 
     def __init__(self, node: str) -> None:
         self._node = node
+        for status_code in (400, 500, 503):  # Prometheus sees no increase in a series that begins with 1
+            OPERATIONS.labels(node, "/api/v1/add", status_code)
 
     @contextmanager
     def waiting(self, what: Counter) -> Iterator[None]:

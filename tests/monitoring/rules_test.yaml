@@ -12,6 +12,7 @@ tests:
       - {series: 'kube_ovn_db_status{db_name="OVN_Northbound", hostname="n1"}', values: '1x60'}
       - {series: 'up{job="kube-ovn-controller", instance="n1:10660"}', values: '1x60'}
       - {series: 'up{job="kube-ovn-cni", instance="n1:10665"}', values: '1x60'}
+      - {series: 'up{job="kube-ovn-monitor", instance="n1:10661"}', values: '1x60'}
       # valid for 90 days, of which 31 are left; for 10 years, of which 1 is left; for 7 days, of which 3 are left
       - {series: 'ovnloom_certificate_issued_timestamp_seconds{certificate="node", instance="n1:10665"}', values: '-5097600x60'}
       - {series: 'ovnloom_certificate_expires_timestamp_seconds{certificate="node", instance="n1:10665"}', values: '2678400x60'}
@@ -61,7 +62,7 @@ tests:
               summary: ovsdb-server-northbound on n2 is of no use
               description: >-
                 With one more failure the databases may have no leader. kube_ovn_ovn_status_content says what it answers;
-                kubectl -n kube-system logs deploy/ovn-central has more.
+                kubectl -n kube-system logs deploy/ovn-central has more. If it is kube-ovn-monitor, see whether its node is up.
       - alertname: OvnDatabaseWithoutLeader
         eval_time: 25m
         exp_alerts:
@@ -71,6 +72,39 @@ tests:
               description: >-
                 Traffic goes on, but new Pods get no network and changes have no effect. Are most nodes with ovn-central up?
                 kube_ovn_ovn_status_content says what each member answers.
+
+  - name: the nodes with ovn-central die one after the other, and each monitor with its node
+    interval: 1m
+    input_series:
+      - {series: 'up{job="kube-ovn-monitor", instance="192.0.2.1:10661"}', values: '0x40'}
+      - {series: 'up{app="kube-ovn-monitor", instance="[2001:db8::2]:10661"}', values: '1x9 0x30'}
+      - {series: 'up{job="kube-ovn-controller", instance="[2001:db8::2]:10660"}', values: '1x19 0x20'}
+    promql_expr_test:
+      - expr: count by (alertname, component, hostname) (ALERTS{alertstate="firing"})
+        eval_time: 9m
+        exp_samples:
+          - {labels: '{alertname="OvnMemberDown", component="kube-ovn-monitor", hostname="192.0.2.1"}', value: 1}
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})  # no monitor answers, but a controller does: its node is up
+        eval_time: 19m
+        exp_samples:
+          - {labels: '{alertname="OvnMemberDown"}', value: 2}
+      - expr: count by (alertname, component) (ALERTS{alertstate="firing", severity="critical"})
+        eval_time: 30m
+        exp_samples:
+          - {labels: '{alertname="OvnDatabaseWithoutLeader", component="ovn-central"}', value: 1}
+          - {labels: '{alertname="OvnNorthdInactive"}', value: 1}
+          - {labels: '{alertname="OvnloomControllerDown"}', value: 1}
+
+  - name: a Pod waits in vain on n1, where the agent gives up every 200 s; on n2 it gave up once
+    interval: 70s
+    input_series:
+      - {series: 'cni_op_latency_seconds_count{method="/api/v1/add", status_code="503", instance="n1:10665"}', values: '0x2 1x2 2x2 3x2 4x2 5x2'}
+      - {series: 'cni_op_latency_seconds_count{method="/api/v1/add", status_code="503", instance="n2:10665"}', values: '0x2 1x14'}
+    promql_expr_test:
+      - expr: count by (instance) (max_over_time(ALERTS{alertname="PodsWithoutNetwork", alertstate="firing"}[20m]))
+        eval_time: 20m
+        exp_samples:
+          - {labels: '{instance="n1:10665"}', value: 1}
 
   - name: northd waits everywhere
     interval: 1m

@@ -1,11 +1,16 @@
 # Alerts for Prometheus, as in a file of rule_files. The chart makes a PrometheusRule of it (metrics.rules). tests/monitoring/ has their tests.
 #
 # What a series is of says the label `job`, or `app` where Prometheus finds Services by their annotations: then `job` is the same for all.
+#
+# A monitor dies with its node, and then its series end. If no monitor answers, and no controller, which runs on the same nodes, all of them are gone.
 groups:
   - name: ovn
     rules:
       - alert: OvnDatabaseWithoutLeader
-        expr: max by (component) (kube_ovn_ovn_status{component=~"ovsdb-server-(northbound|southbound)"} == bool 1) == 0
+        expr: >-
+          max by (component) (kube_ovn_ovn_status{component=~"ovsdb-server-(northbound|southbound)"} == bool 1) == 0
+          or label_replace(max(up{job="kube-ovn-monitor"} or up{app="kube-ovn-monitor"}) == 0
+          unless max(up{job="kube-ovn-controller"} or up{app="kube-ovn-controller"}) == 1, "component", "ovn-central", "", "")
         for: 1m
         labels: {severity: critical}
         annotations:
@@ -14,7 +19,10 @@ groups:
             Traffic goes on, but new Pods get no network and changes have no effect. Are most nodes with ovn-central up?
             kube_ovn_ovn_status_content says what each member answers.
       - alert: OvnNorthdInactive
-        expr: max(kube_ovn_ovn_status{component="ovn-northd"} == bool 1) == 0
+        expr: >-
+          max(kube_ovn_ovn_status{component="ovn-northd"} == bool 1) == 0
+          or (max(up{job="kube-ovn-monitor"} or up{app="kube-ovn-monitor"}) == 0
+          unless max(up{job="kube-ovn-controller"} or up{app="kube-ovn-controller"}) == 1)
         for: 1m
         labels: {severity: critical}
         annotations:
@@ -22,14 +30,17 @@ groups:
           description: >-
             Traffic goes on, but new Pods get no network and changes have no effect. Look at the logs of ovn-central.
       - alert: OvnMemberDown
-        expr: kube_ovn_ovn_status == 0
+        expr: >-
+          kube_ovn_ovn_status == 0
+          or label_replace(label_replace((up{job="kube-ovn-monitor"} or up{app="kube-ovn-monitor"}) == 0,
+          "component", "kube-ovn-monitor", "", ""), "hostname", "$1", "instance", "(.*):[0-9]+")
         for: 5m
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.component }} on {{ $labels.hostname }} is of no use"
           description: >-
             With one more failure the databases may have no leader. kube_ovn_ovn_status_content says what it answers;
-            kubectl -n kube-system logs deploy/ovn-central has more.
+            kubectl -n kube-system logs deploy/ovn-central has more. If it is kube-ovn-monitor, see whether its node is up.
       - alert: OvnDatabaseNotWritable
         expr: kube_ovn_db_status == 0
         for: 2m
@@ -117,7 +128,10 @@ groups:
             This neighbour does not learn where Pods are. If it knows no other speaker, they cannot be reached from there.
             ovnloom_speaker_session_problem says why, and so does the log of kube-ovn-speaker on that node.
       - alert: PodsWithoutNetwork
-        expr: sum by (instance) (increase(cni_op_latency_seconds_count{method="/api/v1/add", status_code!="200"}[10m])) > 5
+        # A Pod that waits in vain fails only every 200 s, with 503.
+        expr: >-
+          sum by (instance) (increase(cni_op_latency_seconds_count{method="/api/v1/add", status_code!="200"}[10m])) > 5
+          or sum by (instance) (increase(cni_op_latency_seconds_count{method="/api/v1/add", status_code="503"}[5m])) > 0
         for: 10m
         labels: {severity: warning}
         annotations:
