@@ -49,3 +49,12 @@ def test_dashboards_fit() -> None:
             cells = {(place["x"] + x, place["y"] + y) for x in range(place["w"]) for y in range(place["h"])}
             assert not taken & cells and max(x for x, _ in cells) < 24, f"{board['title']}: {panel['title']} lies over another panel"
             taken |= cells
+
+
+def test_the_manual_scrapes_only_the_port_of_the_service() -> None:
+    """Prometheus makes a target of each other port of the Pods, too. That of the controller's webhook would always be down."""
+    [block] = [text for text in repository.blocks(repository.text("docs/metrics.md"), "yaml") if "scrape_configs" in text]
+    [job] = yaml.safe_load(block)["scrape_configs"]
+    kept = {step["source_labels"][0]: step["regex"] for step in job["relabel_configs"] if step.get("action") == "keep"}
+    port = kept["__meta_kubernetes_endpoint_port_name"]
+    assert f"- {{name: {port}, port: " in repository.text("deploy/chart/templates/_monitoring.tpl")
