@@ -166,5 +166,5 @@ tests:
         exp_alerts:
           - exp_labels: {severity: warning, subnet_name: nearly, protocol: IPv4}
             exp_annotations:
-              summary: Subnet nearly has 5% of its IPv4 addresses left
+              summary: Subnet nearly has 5% of its addresses left
               description: Add a Subnet before new Pods have to wait.

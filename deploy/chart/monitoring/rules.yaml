@@ -109,14 +109,14 @@ groups:
         expr: subnet_available_ip_count == 0
         labels: {severity: critical}
         annotations:
-          summary: "Subnet {{ $labels.subnet_name }} has no free {{ $labels.protocol }} address"
+          summary: "Subnet {{ $labels.subnet_name }} has no free address"
           description: New Pods there wait. Add a Subnet, or see who holds the addresses with ovnloom ipam audit.
       - alert: SubnetNearlyFull
         expr: subnet_available_ip_count / (subnet_available_ip_count + subnet_used_ip_count) < 0.1 and subnet_available_ip_count > 0
         for: 10m
         labels: {severity: warning}
         annotations:
-          summary: "Subnet {{ $labels.subnet_name }} has {{ $value | humanizePercentage }} of its {{ $labels.protocol }} addresses left"
+          summary: "Subnet {{ $labels.subnet_name }} has {{ $value | humanizePercentage }} of its addresses left"
           description: Add a Subnet before new Pods have to wait.
       - alert: BgpSessionDown
         expr: kube_ovn_speaker_bgp_peer_up == 0
