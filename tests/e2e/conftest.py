@@ -17,7 +17,7 @@ from tests.e2e.cluster import Cluster, namespace_spec
 from tests.thorough import FULL
 
 HERE = Path(__file__).parent
-collect_ignore = [] if FULL else ["test_alerts.py", "test_outages.py"]  # each takes ten minutes
+collect_ignore = [] if FULL else ["test_alerts.py", "test_outages.py"]  # each takes seven to ten minutes
 # Files whose tests stop nothing, change nothing of others, and do not mind if others come and go: they run side by side.
 # A test of such a file that is different has the mark `alone`.
 SIDE_BY_SIDE = {

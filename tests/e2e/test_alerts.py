@@ -33,7 +33,6 @@ from tests.e2e import faulty
 from tests.e2e.api import Json
 from tests.e2e.cluster import PATIENCE, SYSTEM, Cluster, namespace_spec, pod_spec, subnet_spec
 from tests.e2e.neighbor import router
-from tests.e2e.power import power_off, power_on
 from tests.e2e.test_monitoring import MONITORING, commands, configuration
 from tests.functional.ports import free_port
 from tests.functional.speaker.routers import Bird
@@ -433,13 +432,13 @@ def the_disk_is_full(scene: Scene) -> Iterator[None]:
     alert("OvnloomAgentDown", instance="{node1}:10665"),
     alert("OvnloomPodsUnreachable", src_node_name=OBSERVER, target_node_name=MASTER),
 )
-def the_master_loses_its_power(scene: Scene) -> Iterator[None]:
-    """The monitor dies with what it watches."""
-    power_off(scene.cluster.plan, MASTER)
+def the_master_freezes(scene: Scene) -> Iterator[None]:
+    """All its processes stop, the monitor with what it watches. It keeps its power, because the API server runs in its network."""
+    run(["runc", "pause", scene.cluster.plan.space(MASTER)])
     try:
         yield
     finally:
-        power_on(scene.cluster.plan, MASTER)
+        run(["runc", "resume", scene.cluster.plan.space(MASTER)])
 
 
 TOGETHER = {  # causes that do not disturb each other
@@ -451,7 +450,7 @@ TOGETHER = {  # causes that do not disturb each other
     "held deletions": (many_objects_vanish_while_no_controller_runs,),
     "no ovn-central": (central_is_stopped_and_renews_no_certificate,),
     "full disk": (the_disk_is_full,),
-    "dead master": (the_master_loses_its_power,),
+    "frozen master": (the_master_freezes,),
 }
 
 
