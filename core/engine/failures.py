@@ -174,8 +174,12 @@ class CircuitBreakers:
         over = [b for b in breakers if b.paused_until is not None and now >= b.paused_until and b.waiting]
         return [next((key for key in b.waiting if key not in b.failing), next(iter(b.waiting))) for b in over]
 
-    def forget(self, key: Key, still_called: Callable[[BreakerKey], bool] = lambda _: False) -> None:
-        """*key* is gone, but for the hooks that are *still_called* for it. A pause ends with the last object that failed or waited."""
+    def forget(self, key: Key) -> None:
+        """*key* is gone."""
+        self.forget_uncalled(key, lambda _: False)
+
+    def forget_uncalled(self, key: Key, still_called: Callable[[BreakerKey], bool]) -> None:
+        """*key* counts only for the hooks that are *still_called* for it. A pause ends with the last object that failed or waited."""
         self.affected.discard(key)
         for breaker_key, breaker in self._breakers.items():
             if key not in breaker.failing and key not in breaker.waiting:
@@ -185,9 +189,10 @@ class CircuitBreakers:
                 continue
             breaker.failing.pop(key, None)
             breaker.waiting.pop(key, None)
-            if not breaker.failing and not breaker.waiting:
+            if not breaker.failing and not breaker.waiting and breaker.paused_until is not None:
                 breaker.paused_until = None
-                self.tripped.pop(breaker_key, None)
+                del self.tripped[breaker_key]
+                log.warning("plugin.asked_again", **breaker_key._asdict())
 
     def counts(self, breaker_key: BreakerKey) -> tuple[int, int]:
         """For how many objects the calls fail, and for how many they were made."""

@@ -228,7 +228,7 @@ class Rendering:
             self.withdraw(key)
             return
         if key in self.hook_calls.breakers.affected:  # it may have lost the annotation for which a failing plugin was called
-            self.hook_calls.breakers.forget(key, lambda call: call.plugin in self.plugins.called_for(call.hook, obj))
+            self.hook_calls.breakers.forget_uncalled(key, lambda call: call.plugin in self.plugins.called_for(call.hook, obj))
         view = self.view(key)
         # rows that an earlier process wrote for it stay until every plugin has rendered it
         first_rendering = all(plugin == SELECTOR_SETS_PLUGIN for plugin in self._store.plugins_of(key))  # it may be in sets already
