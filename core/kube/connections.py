@@ -19,8 +19,6 @@ import aiohttp
 import httptools
 
 KEPT_FOR = 30.0  # seconds without a request; the API server closes such a connection after 90
-# Bytes. More than asyncio reads from a socket at once: when a TLS connection closes, it drops what does not fit.
-BUFFER_SIZE = 512 * 1024
 _REPEATABLE = frozenset({"GET", "PUT", "DELETE"})  # idempotent methods
 
 
@@ -30,11 +28,11 @@ class Answer(NamedTuple):
     body: bytes
 
 
-class _Connection(asyncio.BufferedProtocol):
-    """One request at a time. It reads into *buffer*, which all connections share: asyncio would allocate 256 KiB for each read."""
+class _Connection(asyncio.Protocol):
+    """One request at a time."""
 
-    def __init__(self, closed: Callable[[_Connection], None], buffer: memoryview) -> None:
-        self._closed, self._buffer = closed, buffer
+    def __init__(self, closed: Callable[[_Connection], None]) -> None:
+        self._closed = closed
         self._parser = httptools.HttpResponseParser(self)
         self._answer: asyncio.Future[Answer] | None = None
         self._retry_after, self._body, self._has_length, self._began = "", list[bytes](), False, False
@@ -76,15 +74,12 @@ class _Connection(asyncio.BufferedProtocol):
         assert isinstance(transport, asyncio.Transport)
         self._transport = transport
 
-    def get_buffer(self, sizehint: int) -> memoryview:
-        return self._buffer
-
-    def buffer_updated(self, nbytes: int) -> None:
+    def data_received(self, data: bytes) -> None:
         if self._answer is None or self._answer.done():  # nobody asked
             self.close()
             return
         try:
-            self._parser.feed_data(self._buffer[:nbytes])
+            self._parser.feed_data(data)
         except httptools.HttpParserError as error:
             self._fail(aiohttp.ClientPayloadError(f"its answer is no HTTP: {error}"))
             self.close()
@@ -148,7 +143,6 @@ class Connections:
         self._headers = "".join(f"{name}: {value}\r\n" for name, value in {"Host": parts.netloc, **headers}.items())
         self._idle: deque[tuple[float, _Connection]] = deque()  # since when
         self._open: set[_Connection] = set()
-        self._buffer = memoryview(bytearray(BUFFER_SIZE))
         self._timer: asyncio.TimerHandle | None = None
 
     async def ask(
@@ -221,7 +215,7 @@ class Connections:
                     addresses, happy_eyeballs_delay=0.25, interleave=1, socket_factory=self._socket_factory
                 )
                 _, connection = await loop.create_connection(
-                    lambda: _Connection(self._open.discard, self._buffer), sock=connected, ssl=self._tls, server_hostname=self._server_name
+                    lambda: _Connection(self._open.discard), sock=connected, ssl=self._tls, server_hostname=self._server_name
                 )
         except TimeoutError as error:
             raise aiohttp.ConnectionTimeoutError from error
