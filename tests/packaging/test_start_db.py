@@ -135,6 +135,10 @@ def test_from_one_member_to_three_and_back(box: Box, tmp_path: Path) -> None:
     assert members.switches() == ["one"]
 
 
+def northd_is_stopped(members: Members, number: int) -> bool:
+    return "(stopped)" in members.box.shell(f"cat /proc/$(cat /tmp/run{number}/ovn-northd.pid)/status")
+
+
 @pytest.mark.parametrize("numbers", [(2, 1, 3), (1, 2, 3)], ids=["first", "not first"])
 def test_two_more_members_wait_for_the_restart_of_the_only_one(box: Box, tmp_path: Path, numbers: tuple[int, ...]) -> None:
     """A Deployment replaces the old pod once the new ones are ready."""
@@ -146,12 +150,16 @@ def test_two_more_members_wait_for_the_restart_of_the_only_one(box: Box, tmp_pat
     members.start(1, 3)
     members.wait_ready(1, 3)
     assert '"connected":true,"leader":true' in members.state(2) and '"connected":false' in members.state(1)
+    wait_for(lambda: northd_is_stopped(members, 1))  # it would take a whole CPU meanwhile
     members.end(2)
     wait_for(lambda: not members.healthy(1) and not members.healthy(3))  # nobody has the databases now
     members.start(2)
     members.wait_ready(1, 2, 3)
     assert members.switches() == ["one"]
     wait_for(lambda: [members.servers(number) for number in numbers] == [["127.0.0.1", "127.0.0.2", "127.0.0.3"]] * 3)
+    wait_for(lambda: "false" in members.ask(1, "ovn-northd", "is-paused"))
+    wait_for(lambda: not northd_is_stopped(members, 1))
+    assert "waiting" not in members.box.run("ls", "/tmp/run1")
 
 
 def test_the_last_of_three_goes_on_alone(cluster: Members) -> None:

@@ -118,9 +118,21 @@ run_northd() {
   exec ovn-northd "${paused[@]}" "${LOGGING[@]}" "${TLS[@]}" --pidfile="$RUN_DIR/ovn-northd.pid" --overwrite-pidfile --unixctl="$RUN_DIR/ovn-northd.ctl" \
     --ovnnb-db="$nb" --ovnsb-db="$sb" --n-threads="${OVN_NORTHD_N_THREADS:-1}"
 }
+slow_down() { # slow_down PID FILE: a paused northd of OVN 25.03 takes a whole CPU. While FILE is there it gets a tenth, enough to answer probes
+  sleep 1
+  while [ -e "$2" ] && kill -STOP "$1" 2>/dev/null; do
+    sleep 0.9
+    kill -CONT "$1" 2>/dev/null
+    sleep 0.1
+  done
+}
 started_northd() {
   ((${#MEMBERS[@]} > 1)) || return 0
-  await_conversion nb "$1" && await_conversion sb "$1" || return 0
+  local waiting=$RUN_DIR/ovn-northd.$1.waiting
+  touch "$waiting"
+  slow_down "$1" "$waiting" &
+  await_conversion nb "$1" && await_conversion sb "$1"
+  rm -f "$waiting"
   until ovs-appctl -T 5 -t "$RUN_DIR/ovn-northd.ctl" resume >/dev/null 2>&1; do
     kill -0 "$1" 2>/dev/null || return 0
     sleep 0.05
