@@ -10,9 +10,10 @@ import asyncio
 import json
 import lzma
 import os
+import re
 import shutil
 import subprocess
-from contextlib import AsyncExitStack
+from contextlib import AsyncExitStack, suppress
 from pathlib import Path
 from typing import Any, NamedTuple
 
@@ -20,7 +21,7 @@ from tests.agent.node import sh
 from tests.functional.controller.conftest import until
 from tests.functional.kubevirt.cluster import BRIDGE, RunningPod
 
-ECHO = 7
+PROGRAM, ECHO = "qemu-system-x86_64", 7
 DRIVERS = (
     *("virtio_ring", "virtio", "virtio_pci_legacy_dev", "virtio_pci_modern_dev", "virtio_pci"),
     *("failover", "net_failover", "virtio_net"),
@@ -49,7 +50,7 @@ class Image(NamedTuple):
 def build_image(folder: Path) -> Image:
     root = Path(os.environ.get("OVNLOOM_GUEST_KERNEL", "/"))
     kernels = sorted(root.glob("boot/vmlinuz-*"))
-    assert kernels and all(map(shutil.which, ("qemu-system-x86_64", "busybox", "cpio"))), __doc__
+    assert kernels and all(map(shutil.which, (PROGRAM, "busybox", "cpio"))), __doc__
     files = folder / "initramfs"
     (files / "bin").mkdir(parents=True)
     shutil.copy(str(shutil.which("busybox")), files / "bin")
@@ -87,13 +88,34 @@ class Qemu:
             *("-netdev", "tap,id=pod,ifname=tap0,script=no,downscript=no", "-device", device),
             *("-qmp", f"unix:{self._monitor},server=on,wait=off", *(("-incoming", f"unix:{self.incoming}") if receives else ())),
         ]
-        process = await asyncio.create_subprocess_exec("nsenter", f"--net=/run/netns/{space}", "qemu-system-x86_64", *words)
-        self._process = process
-        stack.push_async_callback(self.end)
+        await self._run(words, stack)
         await until(self._monitor.exists, what="QEMU does not start")
         self._answers, self._commands = await asyncio.open_unix_connection(self._monitor)
         stack.callback(self._commands.close)
         await self.ask("qmp_capabilities")
+
+    async def _run(self, words: list[str], stack: AsyncExitStack) -> None:
+        self._process = await asyncio.create_subprocess_exec("nsenter", f"--net=/run/netns/{self.pod.space}", PROGRAM, *words)
+        stack.push_async_callback(self.end)
+
+    async def lease(self) -> str:
+        """What the guest got by DHCP. Returns when it listens."""
+        with suppress(AssertionError):  # the assertion below shows the console
+            await until(lambda: "leased" in self.console.read_text(), 120)
+        await asyncio.sleep(2)
+        leased = re.search(r"leased (.*)\.", console := self.console.read_text())
+        assert leased, console
+        return leased[1]
+
+    async def migrate(self, to: Path, *, cancelled: bool) -> str:
+        """Sends the guest to the socket *to*, and says how that ended."""
+        await self.ask("migrate-set-parameters", **{"max-bandwidth": 1 << (20 if cancelled else 30)})
+        await self.ask("migrate", uri=f"unix:{to}")
+        if cancelled:
+            await self.migration("active")
+            await self.ask("migrate_cancel")
+        said = await self.migration("cancelled" if cancelled else "completed")
+        return "cancelled" if cancelled else f"QEMU paused for {said['downtime']} ms"
 
     async def ask(self, command: str, **arguments: Any) -> Any:
         self._commands.write(json.dumps({"execute": command, "arguments": arguments}).encode())
