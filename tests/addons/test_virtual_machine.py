@@ -29,7 +29,8 @@ from ovnloom.sandbox.command import run
 from ovnloom.sandbox.paths import Cache, key_of
 from ovnloom.sdk.names import ANNOTATION, IP_ADDRESS, LOGICAL_SWITCH, MACHINE_PODS, NETWORKS
 from tests.addons.helpers import applied, custom
-from tests.e2e.cluster import AGNHOST, SYSTEM, Cluster, Json, Pod, ping, pod_spec, subnet_spec
+from tests.e2e.api import Json
+from tests.e2e.cluster import AGNHOST, SYSTEM, Cluster, Pod, ping, pod_spec, subnet_spec
 from tests.e2e.interfaces import NAMESPACE, _plug, neighbours
 from tests.functional.kubevirt import crds, qemu
 from tests.functional.kubevirt.cluster import Cluster as TwoNodes
