@@ -19,7 +19,6 @@ import aiohttp
 import httptools
 
 KEPT_FOR = 30.0  # seconds without a request; the API server closes such a connection after 90
-BUFFER_SIZE = 32 * 1024  # bytes: two records of TLS
 _REPEATABLE = frozenset({"GET", "PUT", "DELETE"})  # idempotent methods
 
 
@@ -29,15 +28,14 @@ class Answer(NamedTuple):
     body: bytes
 
 
-class _Connection(asyncio.BufferedProtocol):
-    """One request at a time. It reads into a buffer of its own: asyncio would allocate 256 KiB for each read."""
+class _Connection(asyncio.Protocol):
+    """One request at a time."""
 
     def __init__(self, closed: Callable[[_Connection], None]) -> None:
         self._closed = closed
         self._parser = httptools.HttpResponseParser(self)
         self._answer: asyncio.Future[Answer] | None = None
         self._retry_after, self._body, self._has_length, self._began = "", list[bytes](), False, False
-        self._buffer = memoryview(bytearray(BUFFER_SIZE))
         self._loop = asyncio.get_running_loop()
         self._deadline = 0.0
         self._timer: asyncio.TimerHandle | None = None  # one for many requests: it may be due before the deadline
@@ -58,9 +56,9 @@ class _Connection(asyncio.BufferedProtocol):
         self._stop_timer()
         self._transport.abort()
 
-    def _check_deadline(self, now: float) -> None:
+    def _check_deadline(self, due_at: float) -> None:
         self._timer = None
-        if self._deadline <= now:
+        if self._deadline <= due_at:
             self._fail(TimeoutError())
         elif self._answer and not self._answer.done():
             self._timer = self._loop.call_at(self._deadline, self._check_deadline, self._deadline)
@@ -76,15 +74,12 @@ class _Connection(asyncio.BufferedProtocol):
         assert isinstance(transport, asyncio.Transport)
         self._transport = transport
 
-    def get_buffer(self, sizehint: int) -> memoryview:
-        return self._buffer
-
-    def buffer_updated(self, nbytes: int) -> None:
+    def data_received(self, data: bytes) -> None:
         if self._answer is None or self._answer.done():  # nobody asked
             self.close()
             return
         try:
-            self._parser.feed_data(self._buffer[:nbytes])
+            self._parser.feed_data(data)
         except httptools.HttpParserError as error:
             self._fail(aiohttp.ClientPayloadError(f"its answer is no HTTP: {error}"))
             self.close()
