@@ -158,7 +158,12 @@ def _why_unavailable(address: str, subnet: Subnet, service: Service, ip: Ip | No
     if lease := view.holder(name, address):
         if lease.port == service.lease_name:
             return ""
-        return f"is in use by {lease.owner}" if lease.owner.namespace in ("", service.metadata.namespace) else "is in use"
+        kept = None if lease.owner.namespace else view.get(IPS, lease.port)  # it says for which Namespace
+        return (
+            f"is in use by {lease.owner}"
+            if (kept.spec.namespace if kept else lease.owner.namespace) in ("", service.metadata.namespace)
+            else "is in use"
+        )
     reserved = view.reserved_as(name, address, service.metadata.namespace)
     return f"is {reserved}" if reserved else ""
 

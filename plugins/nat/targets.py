@@ -183,16 +183,18 @@ def check_permitted(target: Target, external: ExternalAddress, view: View, clust
     """With strict tenants, raises ``Invalid`` if the external Subnet does not admit the Namespaces of the target."""
     if not tenants.strict(cluster, view):
         return
-    for namespace in _namespaces(target):
+    for namespace in _namespaces(target, view):
         if refusal := tenants.why_not_join(external.subnet, namespace, view, cluster):
             where = f"spec.ovnEip: Subnet {external.subnet.metadata.name} of OvnEip {external.eip.metadata.name}"
             raise Invalid(f"{where} {refusal}", reason=tenants.NOT_ALLOWED)
 
 
-def _namespaces(target: Target) -> Iterable[str]:
+def _namespaces(target: Target, view: View) -> Iterable[str]:
     """The Namespaces whose Pods the rule applies to. Empty for a Subnet that is open to all."""
     if target.lease and target.lease.owner.namespace:
         return [target.lease.owner.namespace]
+    if target.lease and (ip := view.get(IPS, target.lease.port)) and ip.spec.namespace:  # a Vip, or kept for a Pod that is gone
+        return [ip.spec.namespace]
     if target.namespaces:
         return target.namespaces
     return target.subnet.spec.namespaces if target.subnet else ()

@@ -15,7 +15,7 @@ GROUP, PLURAL, KIND = "k8s.cni.cncf.io", "network-attachment-definitions", "Netw
 OF_SANDBOX = ["ctr", "-n", "k8s.io", "containers"]
 
 
-def _configuration(network: str) -> Json:
+def network_config(network: str) -> Json:
     return {"cniVersion": "1.0.0", "name": network, "type": "kube-ovn", "provider": f"{network}.{NAMESPACE}.ovn"}
 
 
@@ -42,7 +42,7 @@ def _networks(cluster: Cluster) -> Iterator[None]:
             "apiVersion": f"{GROUP}/v1",
             "kind": KIND,
             "metadata": metadata,
-            "spec": {"config": json.dumps(_configuration(network))},
+            "spec": {"config": json.dumps(network_config(network))},
         }
         cidr = ",".join(block for block in blocks if ("6" if ":" in block else "4") in cluster.families)
         cluster.create(definition, subnet_spec(f"e2e-{network}", cidr, provider=f"{network}.{NAMESPACE}.ovn"))
@@ -52,7 +52,7 @@ def _networks(cluster: Cluster) -> Iterator[None]:
     cluster.delete("crd", f"{PLURAL}.{GROUP}", wait=False)
 
 
-def _plug(cluster: Cluster, pod: Pod, interface: str, network: str) -> None:
+def plug(cluster: Cluster, pod: Pod, interface: str, network: str) -> None:
     """ADD, by the container runtime's id of the pod and its network namespace."""
     selection = f'labels."io.kubernetes.pod.uid"=="{pod.uid}",labels."io.cri-containerd.kind"==sandbox'
     container = cluster.on(pod.node, *OF_SANDBOX, "list", "-q", selection).strip()
@@ -66,7 +66,7 @@ def _plug(cluster: Cluster, pod: Pod, interface: str, network: str) -> None:
         "CNI_PATH": "/opt/cni/bin",
     }
     words = ["env", *(f"{key}={value}" for key, value in env.items()), "/opt/cni/bin/kube-ovn"]
-    cluster.on(pod.node, *words, stdin=json.dumps(_configuration(network)))
+    cluster.on(pod.node, *words, stdin=json.dumps(network_config(network)))
 
 
 @dataclass(frozen=True, slots=True)
@@ -97,7 +97,7 @@ def neighbours(cluster: Cluster) -> Iterator[Neighbours]:
         a, b = cluster.run_pods(NAMESPACE, *specs)
         for pod in (a, b):
             for interface, (network, *_) in INTERFACES.items():
-                _plug(cluster, pod, interface, network)
+                plug(cluster, pod, interface, network)
         held, addresses = cluster.get("pod", "b", NAMESPACE)["metadata"]["annotations"], {"eth0": [*b.addresses.values()]}
         for interface, (network, *_) in INTERFACES.items():
             addresses[interface] = held[f"{network}.{NAMESPACE}.ovn.kubernetes.io/ip_address"].split(",")

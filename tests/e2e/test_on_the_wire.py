@@ -23,7 +23,7 @@ from ovnloom.sandbox.images import SUITE
 from ovnloom.sandbox.plan import GATEWAY, OUTSIDE, VLANS, bracketed
 from ovnloom.sandbox.ready import TooLate
 from tests.e2e.cluster import AGNHOST, PORT, TOOLS, Cluster, Json, Pod, crd_spec, curl, namespace_spec, ping, pod_spec, subnet_spec
-from tests.e2e.interfaces import GROUP, KIND, NAMESPACE, PLURAL, _configuration, _plug
+from tests.e2e.interfaces import GROUP, KIND, NAMESPACE, PLURAL, network_config, plug
 from tests.e2e.stream import Stream
 from tests.e2e.test_rates import annotate, notes
 from tests.e2e.test_tenants import FRAMES
@@ -168,7 +168,7 @@ def namespaced(api_version: str, kind: str, name: str, **spec: object) -> Json:
 
 
 def attachment(name: str) -> Json:
-    return namespaced(f"{GROUP}/v1", KIND, name, config=json.dumps(_configuration(name)))
+    return namespaced(f"{GROUP}/v1", KIND, name, config=json.dumps(network_config(name)))
 
 
 def only(node: str) -> Json:
@@ -293,7 +293,7 @@ def test_a_second_interface(site: Site, pods: Pods) -> None:
     spec, prefix = web("two", "ovn-default"), f"shop.{NAMESPACE}.ovn.kubernetes.io/"
     spec["metadata"]["annotations"] |= {"k8s.v1.cni.cncf.io/networks": "shop", f"{prefix}logical_switch": SHOP}
     pod = site.start(spec)
-    _plug(site.cluster, pod, "net1", "shop")
+    plug(site.cluster, pod, "net1", "shop")
     annotations = site.cluster.get("pod", "two", NAMESPACE)["metadata"]["annotations"]
     assert (annotations[f"{prefix}vlan_id"], annotations[f"{prefix}provider_network"]) == ("20", NETWORK)
     for address in annotations[f"{prefix}ip_address"].split(","):
@@ -371,7 +371,7 @@ def test_a_pod_with_a_mac_only_gets_a_lease_from_the_wire(site: Site, tmp_path: 
     spec = pod_spec(NAMESPACE, "client", node="node2", image=BUSYBOX, command=("sleep", "3600"), notes=annotations)
     spec["spec"]["containers"][0]["securityContext"] = {"capabilities": {"add": ["NET_ADMIN", "NET_RAW"]}}
     client = site.start(spec)
-    _plug(site.cluster, client, "net1", "bare")
+    plug(site.cluster, client, "net1", "bare")
     mac = site.cluster.get("pod", "client", NAMESPACE)["metadata"]["annotations"][f"bare.{NAMESPACE}.ovn.kubernetes.io/mac_address"]
     interface = site.run(client, "ip", "address", "show", "net1")
     assert mac in interface and "global" not in interface

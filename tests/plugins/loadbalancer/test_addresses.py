@@ -166,6 +166,12 @@ def test_a_wrong_change_keeps_the_address_also_over_a_restart(wrong: dict[str, A
         assert ingress(one) == [FIRST] and on_router(one)[f"{FIRST}:80"] == "10.16.0.2:8080"
 
 
+def test_an_address_that_another_namespace_keeps_does_not_name_its_pod() -> None:
+    cluster = connected(manifest("IP", "db.blue", subnet="external", namespace="blue", podName="db", v4IpAddress=CHOSEN))
+    cluster.apply(balanced(loadBalancerIP=CHOSEN))
+    assert f"{CHOSEN} is in use;" in told(cluster)
+
+
 def test_an_address_in_use_is_taken_when_it_is_free() -> None:
     cluster = connected(balanced("web", "blue", clusterIP="10.96.0.21", loadBalancerIP=CHOSEN))
     cluster.apply(balanced(loadBalancerIP=CHOSEN))

@@ -152,6 +152,17 @@ def test_tenants_get_an_excluded_address_only_through_an_ovn_eip(cluster: FakeCl
     assert {external for _, external, _ in translated(cluster)} == {EXCLUDED}
 
 
+def test_an_address_that_is_kept_for_a_pod_is_of_its_namespace(cluster: FakeCluster) -> None:
+    """As that of a stopped machine. A rule that was accepted meanwhile would stay when the pod comes."""
+    cluster.apply({**EXTERNAL, "metadata": {"name": "external", "annotations": {ALLOWED_NAMESPACES: "shop"}}})
+    for namespace in ("other", "shop"):
+        cluster.apply(manifest("IP", f"db.{namespace}", subnet="ovn-default", namespace=namespace, podName="db"))
+    cluster.apply(eip("x", v4Ip=X), manifest("OvnFip", "refused", ovnEip="x", ipName="db.other"))
+    cluster.apply(eip("y", v4Ip=Y), manifest("OvnFip", "admitted", ovnEip="y", ipName="db.shop"))
+    assert "other" in told(cluster, "refused")
+    assert {external for _, external, _ in translated(cluster)} == {Y}
+
+
 def test_trusted_pods_may_name_an_excluded_address(cluster: FakeCluster) -> None:
     cluster.apply({"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": "kube-system", "annotations": {TENANTS: "trusting"}}})
     cluster.apply(annotated("web", eip=EXCLUDED))
