@@ -12,7 +12,7 @@ from ovnloom.core.attachments import message_in_network
 from ovnloom.core.cluster import CLUSTER_KEY, cluster
 from ovnloom.core.desired.packed import Packed, PackedContributions, pack
 from ovnloom.core.desired.store import NO_CHANGES, Changes
-from ovnloom.core.desired.values import SubnetAddresses
+from ovnloom.core.desired.values import AddressPool, SubnetAddresses
 from ovnloom.core.engine.address_assignment import AddressAssignment, collect_requests
 from ovnloom.core.engine.applied_rows import AppliedRows
 from ovnloom.core.engine.conflicts import Conflicts, RefusedRow
@@ -344,7 +344,7 @@ class Rendering:
                         contribution
                         for group in contributions.values()
                         for contribution in group
-                        if isinstance(contribution, SubnetAddresses)
+                        if isinstance(contribution, SubnetAddresses | AddressPool)
                     )
                 self.conflicts.add(self._contribute(key, outcome.plugin.name, contributions).conflicts)
         for plugin in contributed_before:

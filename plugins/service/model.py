@@ -291,7 +291,12 @@ SERVICES: Kind[Service] = Kind(
     "services",
     "Service",
     Service,
-    indexes={"own address": _own_addresses, "external port": _external_ports, "local node ports": _local_node_ports},
+    indexes={
+        "own address": _own_addresses,
+        "external port": _external_ports,
+        "local node ports": _local_node_ports,
+        "with ingress": lambda service: ["true"] if service.status.load_balancer.ingress and service.is_balanced else [],
+    },
 )
 SWITCH_LB_RULES: Kind[SwitchLbRule] = Kind(
     "kubeovn.io",

@@ -95,7 +95,7 @@ class ServicePlugin(Plugin):
                 found = balancing.targets(model.service_name(obj.metadata), view)
                 vpc = balancing.vpc_of(permitted.allowed_annotations(obj, view, self.cluster), found, view, self.cluster.router)
                 yield rows.vpc_annotation(obj, vpc)
-                yield from rows.addresses_of_subnets(obj, view.select(SUBNETS, "announced addresses", "true"))
+                yield from rows.subnet_annotations(obj, view.select(SUBNETS, "announced addresses", "true"))
                 for message in permitted.refusals(obj, view, self.cluster):
                     view.warn(message, NOT_ALLOWED)
                 allowed = partial(permitted.external, view=view, cluster=self.cluster)
@@ -142,6 +142,8 @@ class ServicePlugin(Plugin):
             yield SpecDefault(key_of(SUBNETS, subnet), "enableLb", True)
         if self._has_load_balancers(subnet, view):
             yield rows.on_switch(name, spec.vpc or self.cluster.router)
+        if spec.vlan and spec.enable_external_lb_address:
+            yield from rows.announced_pools(subnet, view.select(SERVICES, "with ingress", "true"))
 
     def _has_load_balancers(self, subnet: Subnet, view: View) -> bool:
         """Whether Services are balanced on its switch, if it has one yet."""

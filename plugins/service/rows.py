@@ -98,14 +98,27 @@ def vpc_annotation(service: Service, vpc: str) -> Annotations:
     return Annotations(key_of(SERVICES, service), {VPC: vpc})
 
 
-def addresses_of_subnets(service: Service, subnets: Iterable[Subnet]) -> Iterator[AddressPool | Annotations]:
-    """Keeps pods from having what somebody outside announces for *service* in *subnets*."""
-    for subnet in subnets:
-        blocks = subnet.applied_blocks
-        if found := sorted(str(one) for one in service.ingress_addresses if any(block.contains(one) for block in blocks)):
+def announced_pools(subnet: Subnet, services: Iterable[Service]) -> Iterator[AddressPool]:
+    """Keeps pods from having what somebody outside announces for *services* in *subnet*.
+
+    They are the Subnet's contributions, because a controller that starts renders Subnets before new pods, and Services after them.
+    """
+    for service in services:
+        if addresses := _announced_in(subnet, service):
             name = f"service {service.metadata.namespace}/{service.metadata.name}"
-            yield AddressPool(name, subnet.metadata.name, tuple(found), only_for=())
+            yield AddressPool(name, subnet.metadata.name, addresses, only_for=())
+
+
+def subnet_annotations(service: Service, subnets: Iterable[Subnet]) -> Iterator[Annotations]:
+    """Says of which of *subnets* the address is that somebody outside announces for *service*."""
+    for subnet in subnets:
+        if _announced_in(subnet, service):
             yield Annotations(key_of(SERVICES, service), {ADDRESS_OF_SUBNET: subnet.metadata.name})
+
+
+def _announced_in(subnet: Subnet, service: Service) -> tuple[str, ...]:
+    blocks = subnet.applied_blocks
+    return tuple(sorted(str(address) for address in service.ingress_addresses if any(block.contains(address) for block in blocks)))
 
 
 def rule_balancers(rule: SwitchLbRule, found: Iterable[Target], vpc: str, leases: Mapping[str, AddressLease]) -> Iterator[Balancer]:

@@ -66,6 +66,13 @@ def test_nobody_gets_them(world: FakeCluster, asker: str, address: str) -> None:
     assert f"{address} is {RESERVED[address]}; choose another address" in said or (asker, address) == ("the router", "10.70.0.1"), said
 
 
+@pytest.mark.parametrize("address", RESERVED)
+@pytest.mark.parametrize("asker", ASKERS)
+def test_nor_does_who_waits_while_the_controller_starts(world: FakeCluster, asker: str, address: str) -> None:
+    world.put(ASKERS[asker](address))
+    assert address not in held(world.restarted())
+
+
 @pytest.mark.parametrize("asker", ASKERS)
 def test_others_they_get(world: FakeCluster, asker: str) -> None:
     world.apply(ASKERS[asker](FREE))
