@@ -21,7 +21,7 @@ ENVIRONMENT = {
     "resolv": "cat /etc/resolv.conf",
     "tables": "nft list tables",
     "input": "iptables -S INPUT | head -1",
-    "tunnels": "ovs-appctl tnl/ports/show -v; ss -Huln",
+    "tunnels": "cd /run/openvswitch; ovs-appctl -t $PWD/ovs-vswitchd.$(cat ovs-vswitchd.pid).ctl tnl/ports/show; ss -Huln",
 }
 
 
@@ -58,7 +58,7 @@ def environment_faults(facts: Mapping[str, str]) -> dict[str, list[str]]:
         firewall.append("firewalld is active: let the ports between nodes pass (docs/install.md)")
     if facts["input"].strip() == "-P INPUT DROP":
         firewall.append("iptables drops what comes in by default: let the ports between nodes pass (docs/install.md)")
-    open_ports = re.search(r"\b(6081|4789)\b", facts["tunnels"])
+    open_ports = re.search(r"(?<!\d)(6081|4789)\b", facts["tunnels"])  # a socket, or a port such as genev_sys_6081
     tunnels = [] if open_ports else ["the tunnels' port is not open: with more than one node, see whether ovs-ovn is healthy"]
     titles = ("cni configuration", "system ipv4 config", "checksum value", "dns config", "firewall config", "geneve 6081 connection")
     return dict(zip(titles, (cni, system, checksums, dns, firewall, tunnels)))

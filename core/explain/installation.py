@@ -162,4 +162,4 @@ def _with_name(key: Key, messages: Sequence[str]) -> Iterator[str]:
     """Messages about the object *key*, each with its name."""
     name = "/".join(part for part in (key.namespace, key.name) if part)
     for message in messages:
-        yield message if key == CLUSTER_KEY or key.name in message else f"{key.resource.partition('.')[0]}/{name}: {message}"
+        yield message if key == CLUSTER_KEY or name in message else f"{key.resource.partition('.')[0]}/{name}: {message}"

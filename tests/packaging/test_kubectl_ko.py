@@ -392,6 +392,10 @@ def test_what_disturbs_on_a_node(change: dict[str, str], fault: str) -> None:
     assert fault in found
 
 
+def test_the_userspace_datapath_has_a_port_for_tunnels_and_no_socket() -> None:
+    assert not any(environment_faults({**SOUND, "tunnels": "Listening ports:\ngenev_sys_6081 (5) ref_cnt=2\n"}).values())
+
+
 @pytest.mark.parametrize(("first", "cilium"), [("05-cilium.conflist", "05-cilium.conflist"), ("00-multus.conf", "")])
 def test_a_configuration_that_calls_our_plugin_may_come_first(first: str, cilium: str) -> None:
     facts = {**SOUND, "cni": f"{first} 10-kube-ovn.conflist", "kube-ovn": cilium, "cilium": cilium, "multus": "" if cilium else first}

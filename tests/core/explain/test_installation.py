@@ -69,6 +69,11 @@ def test_a_cluster_whose_users_are_trusted_says_so() -> None:
     assert "tenants  trusting: a pod may send with any address" in as_text(found) and "`tenants: strict`" in as_text(found)
 
 
+def test_an_object_is_named_although_its_message_has_a_namesake() -> None:
+    problems = status(errors={Key("services", "shop", "wire"): ["Pods in Subnet wire see a node's address"]}).problems
+    assert problems == ["services/shop/wire: Pods in Subnet wire see a node's address"]
+
+
 def test_programs_can_read_it() -> None:
     found = json.loads(as_json(status()))
     assert found["healthy"] is True
