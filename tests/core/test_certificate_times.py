@@ -30,10 +30,10 @@ def test_what_is_there_is_told(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) 
 
     assert days() is None
     certificate(node, 90)
-    assert days() == days() == 90 and days("other") is None
+    assert days() == days() == pytest.approx(90, abs=0.001) and days("other") is None
     assert len(read) == 1  # a scrape costs nothing while the file stays
     certificate(tmp_path / "new", 30)
     (tmp_path / "new").replace(node)
-    assert days() == 30
+    assert days() == pytest.approx(30, abs=0.001)  # openssl reads the clock twice
     node.write_text("no certificate")
     assert days() is None
