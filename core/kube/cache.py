@@ -79,7 +79,7 @@ class Cache(Generic[T]):
         return key in self._objects
 
     def get(self, namespace: str, name: str) -> T | None:
-        return self._objects.get((self.kind.resource, namespace, name))  # type: ignore[call-overload,no-any-return]  # equals its Key
+        return self._objects.get(Key(self.kind.resource, namespace, name))
 
     def by_key(self, key: Key) -> T | None:
         return self._objects.get(key)
