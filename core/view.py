@@ -15,7 +15,7 @@ from ovnloom.core.limits import MAX_MESSAGES
 from ovnloom.core.reading.addresses import AddressReads
 from ovnloom.core.reading.objects import NotWatched, Stale
 from ovnloom.core.reading.pod_sets import PodSets
-from ovnloom.core.reading.readers import ROWS, ReaderIndex, Readers, ReadKey, changed_reads, touched
+from ovnloom.core.reading.readers import ROW_UUID, ROWS, ReaderIndex, Readers, ReadKey, changed_reads, touched
 from ovnloom.core.renamed import parameters_also_named
 
 if TYPE_CHECKING:
@@ -135,8 +135,9 @@ class View(PodSets, AddressReads):
 
     def row_uuid(self, row: RowKey) -> str:
         """The UUID that *row* has in the northbound database; empty if it is not there. ``status`` is called again when the rows of its
-        object have been written, other hooks are not.
+        object have been written, and when another program changes *row*. Other hooks are not.
         """
+        self.reads[ROW_UUID, row.table, row.key] = None
         return (self._replica.by_key(row) or "") if self._replica else ""
 
     def applied_rows(self, key: Key, table: str) -> Sequence[Row]:

@@ -95,6 +95,7 @@ class Engine:
     def row_changed(self, row: RowKey) -> None:
         """A row of the northbound database was changed, but not by us. It is compared if we contribute to it."""
         self.pending_rows.row_changed(row)
+        self._statuses.row_changed(row)
         if row.table == ROUTER_PORT_TABLE:
             self.rendering.addresses.router_port_changed(row)
             self.rendering.marks.mark_readers(("host", row.key))

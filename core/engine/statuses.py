@@ -12,7 +12,7 @@ from ovnloom.core.desired.values import AddressPool, SubnetAddresses
 from ovnloom.core.engine.conflicts import ROW_CONFLICT
 from ovnloom.core.engine.failures import NotAsked
 from ovnloom.core.pod_config import POD_CONFIGS
-from ovnloom.core.reading.readers import ReaderIndex
+from ovnloom.core.reading.readers import ROW_UUID, ReaderIndex, ReadKey
 
 if TYPE_CHECKING:
     from ovnloom.core.desired.publish import Publisher
@@ -20,6 +20,7 @@ if TYPE_CHECKING:
     from ovnloom.core.engine.pending_rows import PendingRows
     from ovnloom.core.engine.render import Rendering
     from ovnloom.core.kube.resource import Key, Object
+    from ovnloom.core.ovn.schema import RowKey
 
 log = structlog.get_logger()
 
@@ -27,15 +28,22 @@ log = structlog.get_logger()
 class Statuses:
     def __init__(self, store: Store, publisher: Publisher, rendering: Rendering, pending_rows: PendingRows) -> None:
         self._store, self._publisher, self._rendering, self._pending_rows = store, publisher, rendering, pending_rows
-        self._report_readers = ReaderIndex()
+        self._readers = ReaderIndex()  # of what changes without the reader being rendered
 
     def changed(self, key: Key, new: Object | None) -> None:
         """An object changed or went. If it is a PodConfig, which has a node's report, each status that was computed from it is due."""
         if new is None:
-            self._report_readers.forget(key)
+            self._readers.forget(key)
         if key.resource == POD_CONFIGS.resource:
-            for reader in self._report_readers.of(("object", *key)):
-                self._publisher.status_due(reader)
+            self._due_for_readers(("object", *key))
+
+    def row_changed(self, row: RowKey) -> None:
+        """Another program changed *row*. Each status that asked for its UUID is due."""
+        self._due_for_readers((ROW_UUID, row.table, row.key))
+
+    def _due_for_readers(self, read_key: ReadKey) -> None:
+        for reader in self._readers.of(read_key):
+            self._publisher.status_due(reader)
 
     def to_write(self, timestamp: str, now: float) -> list[Write]:
         """Status that differs from what the API server holds. The arguments are those of ``Engine.statuses``."""
@@ -52,7 +60,7 @@ class Statuses:
                     log.error("status.failed", plugin=outcome.plugin.name, object=str(key), exc_info=outcome.error)
                 wanted |= outcome.result or {}
             self._rendering.applied_rows.status_has_read(key, view.reads)
-            self._report_readers.record(key, [read for read in view.reads if read[:2] == ("object", POD_CONFIGS.resource)])
+            self._readers.record(key, [read for read in view.reads if read[0] == ROW_UUID or read[:2] == ("object", POD_CONFIGS.resource)])
             self._add_ready(wanted, key, obj)
             if key not in self._rendering.errors and (refusal := self._refusal(key)):
                 status.unready(wanted, *refusal)

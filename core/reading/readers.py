@@ -15,9 +15,9 @@ T = TypeVar("T", bound=Object)
 # an address, which ``leases`` a pod has, whether addresses of a Subnet or pool are ``in use``, which ``addresses`` a Subnet gives, whether
 # it has more that are ``free``, the ``numbers`` of a named port, whose a port ``group`` is, which ``parts`` it has, whether there are
 # ``overlapping vpcs``, whether that of a Subnet is an ``overlapping vpc``, which ``entries`` others give a map column of a row, on
-# which node a router port has its ``host``, which ``rows`` an object has, the status of a ``bfd`` session.
+# which node a router port has its ``host``, which ``rows`` an object has, the ``uuid`` of a row, the status of a ``bfd`` session.
 ReadKey: TypeAlias = tuple[str, ...]
-ROWS = "rows"
+ROWS, ROW_UUID = "rows", "uuid"
 
 
 class _SameReads:

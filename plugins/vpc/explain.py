@@ -6,7 +6,7 @@ from collections.abc import Iterator, Sequence
 
 from ovnloom.plugins.vpc import external, peerings
 from ovnloom.plugins.vpc.external import ExternalPort
-from ovnloom.plugins.vpc.model import ROUTE_POLICIES, UNMANAGED_ROUTER_LABEL, Vpc, block_of
+from ovnloom.plugins.vpc.model import ROUTE_POLICIES, Vpc, block_of
 from ovnloom.sdk import SUBNETS, ClusterConfig, Subnet, View, net
 
 
@@ -15,7 +15,7 @@ def of_vpc(vpc: Vpc, cluster: ClusterConfig, view: View) -> Iterator[str]:
     subnets = list(view.select(SUBNETS, "vpc", vpc.metadata.name))
     listed = ", ".join(f"{subnet.metadata.name} ({subnet.spec.cidr_block})" for subnet in subnets)
     yield f"holds {len(subnets)} Subnets: {listed}" if subnets else "holds no Subnet"
-    if UNMANAGED_ROUTER_LABEL in vpc.metadata.labels:
+    if vpc.is_unmanaged:
         yield "another program manages its router"
         return
     yield from _peers(vpc, view)

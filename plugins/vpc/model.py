@@ -143,6 +143,11 @@ class Vpc(CommonVpc):
     spec: VpcSpec = msgspec.field(default_factory=VpcSpec)
     status: msgspec.Raw = msgspec.Raw(b"{}")
 
+    @property
+    def is_unmanaged(self) -> bool:
+        """Whether another program manages its router."""
+        return UNMANAGED_ROUTER_LABEL in self.metadata.labels
+
 
 VPCS: Kind[Vpc] = Kind(
     "kubeovn.io",
@@ -216,7 +221,7 @@ class ConfigMap(Object):
 
 CONFIG_MAPS: Kind[ConfigMap] = Kind("", "v1", "configmaps", "ConfigMap", ConfigMap)
 
-UNMANAGED_ROUTER_LABEL = ANNOTATION + "vpc_external"  # a router that another program manages
+UNMANAGED_ROUTER_LABEL = ANNOTATION + "vpc_external"
 SYMMETRIC_REPLY = "ecmp_symmetric_reply"
 ECMP_MODES = ("", "normal", "ecmp", SYMMETRIC_REPLY)
 MAX_NAMES_SHOWN = 3  # Subnets in a message

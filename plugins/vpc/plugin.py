@@ -34,6 +34,10 @@ from ovnloom.sdk import (
     key_of,
 )
 
+UNMANAGED = (
+    f"ovnloom neither makes nor configures the router of a Vpc with the label {model.UNMANAGED_ROUTER_LABEL}; remove the label if it should"
+)
+
 
 class VpcPlugin(Plugin):
     name, if_unsupported = "vpc", FIELDS
@@ -65,7 +69,7 @@ class VpcPlugin(Plugin):
 
     @hookimpl
     def address_request(self, obj: Object, view: View) -> Sequence[AddressRequest] | None:
-        if not isinstance(obj, Vpc) or model.UNMANAGED_ROUTER_LABEL in obj.metadata.labels:
+        if not isinstance(obj, Vpc) or obj.is_unmanaged:
             return None
         return [external.address_request(external_port, obj, view) for external_port in external.ports_of(obj, self.cluster, view)]
 
@@ -76,7 +80,7 @@ class VpcPlugin(Plugin):
         elif isinstance(obj, ConfigMap) and obj.metadata.name == default_gateway.CONFIG_MAP_NAME:
             gateways = frozenset(node.metadata.name for node in external.gateway_candidates(view, default_gateway.parse(obj.data)))
             yield from default_gateway.generated_network(obj, self.cluster, gateways, view)
-        elif isinstance(obj, Vpc) and model.UNMANAGED_ROUTER_LABEL not in obj.metadata.labels:
+        elif isinstance(obj, Vpc) and not obj.is_unmanaged:
             subnets = list(view.select(SUBNETS, "vpc", obj.metadata.name))
             if obj.metadata.deletion_timestamp:
                 if not subnets:
@@ -109,8 +113,11 @@ class VpcPlugin(Plugin):
         external_subnets = [subnet for subnet in external.subnet_names(obj, self.cluster, view) if _has_port(name, subnet, view)]
         problems = [] if has_errors else [*model.deletion_blockers(obj, view), *self._ineffective_fields(obj, view)]
         problems += [] if has_errors or self._problems(obj) else external.missing_addresses(obj, self.cluster, view)
+        has_router = bool(view.row_uuid(RowKey("Logical_Router", name)))
+        if obj.is_unmanaged and not has_router:
+            problems.append(f"no program has made the router {name}, and {UNMANAGED}")
         return {
-            "standby": bool(view.row_uuid(RowKey("Logical_Router", name))),
+            "standby": has_router,
             "default": is_default,
             "router": name,
             "defaultLogicalSwitch": self.cluster.default_subnet if is_default else obj.spec.default_subnet,
@@ -128,7 +135,10 @@ class VpcPlugin(Plugin):
 
     @hookimpl
     def admission_warnings(self, obj: Object, view: View) -> Iterable[str]:
-        return self._ineffective_fields(obj, view) if isinstance(obj, Vpc) else ()
+        if isinstance(obj, Vpc):
+            yield from self._ineffective_fields(obj, view)
+            if obj.is_unmanaged:
+                yield f"another program must make the router {obj.metadata.name}, because {UNMANAGED}"
 
     @hookimpl
     def validate_change(self, obj: Object, old: Object | None, view: View) -> Iterable[str]:
