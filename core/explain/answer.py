@@ -36,6 +36,8 @@ SHORT_NAMES = {
     "anp": "adminnetworkpolicies",
     "banp": "baselineadminnetworkpolicies",
     "cnp": "clusternetworkpolicies",
+    "vm": "virtualmachines",
+    "vmi": "virtualmachineinstances",
     "net-attach-def": "network-attachment-definitions",
 }
 

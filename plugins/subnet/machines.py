@@ -6,7 +6,7 @@ KubeVirt writes. The pods decide only for a machine that KubeVirt does not know.
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 
 from msgspec.structs import replace
 
@@ -103,6 +103,18 @@ def why_without_ports(pod: Pod, view: View) -> str:
         f"metadata.ownerReferences: virtual machine {machine.name} {where}, and no migration to this pod is under way, so the pod does "
         "not get the machine's addresses; if KubeVirt has not created the pod, remove the owner"
     )
+
+
+def explain(namespace: str, name: str, view: View) -> Iterator[str]:
+    """Where the virtual machine *name* runs, and which addresses it has."""
+    pods = pods_of_machine(namespace, name, view)
+    for verb, pod in zip(("runs in", "is migrating to"), pods, strict=False):
+        yield f"{verb} pod {pod.metadata.name} on node {pod.spec.node_name}; for its network, explain pod/{namespace}/{pod.metadata.name}"
+    if not pods:
+        yield "runs in no pod"
+    for ip in view.list(IPS):
+        if (ip.spec.namespace, ip.spec.pod_name) == (namespace, name) and (lease := view.lease(ip.metadata.name)):
+            yield f"{'has' if pods else 'keeps'} {lease.text} of Subnet {lease.subnet} and the MAC address {lease.mac} at port {lease.port}"
 
 
 def wait_for_kubevirt(pod: Pod, view: View) -> None:

@@ -13,7 +13,7 @@ from ovnloom.plugins.subnet.annotations import annotated_addresses, ignored_chan
 from ovnloom.plugins.subnet.candidates import bound_subnets, subnets_of_namespace, with_vpc
 from ovnloom.plugins.subnet.chassis import requested_chassis
 from ovnloom.plugins.subnet.fields import FIELDS
-from ovnloom.plugins.subnet.kubevirt import INSTANCES, MIGRATION_JOB, MIGRATIONS, VIRTUAL_MACHINES
+from ovnloom.plugins.subnet.kubevirt import INSTANCES, MIGRATION_JOB, MIGRATIONS, VIRTUAL_MACHINES, Instance, VirtualMachine
 from ovnloom.plugins.subnet.metrics import of_subnets
 from ovnloom.plugins.subnet.overlap import BLOCK_INDEXES, overlapping_subnets, precedence
 from ovnloom.plugins.subnet.owners import ACTIVATION_STRATEGY, pods_of_port, stateful_set_of
@@ -237,6 +237,8 @@ class SubnetPlugin(Plugin):
                 yield message
             if CONFIGURED_BY in obj.metadata.annotations:
                 yield _about_config(obj, view)
+        elif isinstance(obj, VirtualMachine | Instance):
+            yield from machines.explain(obj.metadata.namespace, obj.metadata.name, view)
 
     @hookimpl
     def metrics(self, view: View) -> Iterable[Metric]:

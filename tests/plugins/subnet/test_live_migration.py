@@ -379,3 +379,16 @@ def test_nothing_is_left_of_a_machine_that_is_deleted_while_it_moves(cluster: Fa
     for its_pod in (db.pod, db.target):
         cluster.delete(PODS, its_pod["metadata"]["name"], "lab")
     assert not db.addresses and [cluster.rows(table) for table in tables] == before
+
+
+def test_explain_names_the_pods_and_addresses_of_a_machine(cluster: FakeCluster, db: Machine) -> None:
+    source, (address, mac) = db.pod["metadata"]["name"], db.addresses[PORT]
+    db.schedule("n2")
+    runs, migrates, has = cluster.ask("explain", VIRTUAL_MACHINES, "db", "lab")
+    assert runs == f"runs in pod {source} on node n1; for its network, explain pod/lab/{source}"
+    assert migrates.startswith(f"is migrating to pod {db.target['metadata']['name']} on node n2")
+    assert has == f"has {address} of Subnet ovn-default and the MAC address {mac} at port {PORT}"
+    assert cluster.ask("explain", INSTANCES, "db", "lab") == [runs, migrates, has]
+    cluster.delete(PODS, db.target["metadata"]["name"], "lab")
+    db.stop()
+    assert cluster.ask("explain", VIRTUAL_MACHINES, "db", "lab") == ["runs in no pod", has.replace("has", "keeps", 1)]
