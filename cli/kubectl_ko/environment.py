@@ -15,6 +15,7 @@ ENVIRONMENT = {
     "kube-ovn": 'cd /etc/cni/net.d && grep -lsE \'"type": *"kube-ovn"\' *',
     "multus": 'cd /etc/cni/net.d && grep -lsE \'"type": *"multus[a-z-]*"\' *',
     "cilium": 'cd /etc/cni/net.d && grep -lsE \'"type": *"cilium-cni"\' *',
+    "datapath": "ovs-vsctl --timeout=5 --db=unix:/run/openvswitch/db.sock get Bridge br-int datapath_type",
     "probing": "cat /proc/sys/net/ipv4/tcp_mtu_probing",
     "recycle": "cat /proc/sys/net/ipv4/tcp_tw_recycle 2>/dev/null",
     "counters": "grep -hE '^(Tcp|Udp):' /proc/net/snmp",
@@ -77,6 +78,11 @@ def configuration_faults(facts: Mapping[str, str]) -> list[str]:
     if chained and names[0] not in chained and "kube-ovn" in names[0]:
         fix = 'set cni_conf.CNI_CONFIG_PRIORITY to "10"'
         return [f"Error: /etc/cni/net.d/{names[0]} comes before {chained[0]}, so new pods start without Cilium and its policies: {fix}"]
+    if chained and facts["datapath"].strip() == "netdev":
+        return [
+            "with the userspace datapath, Cilium cannot keep a pod from sending, and a pod that it isolates fails its HTTP and TCP "
+            "probes: use exec probes (docs/cilium.md)"
+        ]
     return []
 
 

@@ -357,6 +357,7 @@ SOUND = {
     "multus": "",
     "cilium": "",
     "probing": "1\n",
+    "datapath": "system\n",
     "recycle": "",
     "counters": "Tcp: RtoMin InCsumErrors\nTcp: 200 0\nUdp: InDatagrams InCsumErrors\nUdp: 9 0\n",
     "resolv": "nameserver 10.0.0.1\nsearch .\n",
@@ -377,6 +378,10 @@ SOUND = {
             "comes before 05-cilium.conflist, so new pods start without Cilium",
         ),
         ({"cni": "05-cilium.conflist 10-kube-ovn.conflist", "cilium": "05-cilium.conflist"}, "05-cilium.conflist comes before"),
+        (
+            {"cni": "05-cilium.conflist", "kube-ovn": "05-cilium.conflist", "cilium": "05-cilium.conflist", "datapath": "netdev\n"},
+            "a pod that it isolates fails its HTTP and TCP probes",
+        ),
         ({"probing": "0\n"}, "tcp_mtu_probing is 0"),
         ({"recycle": "1\n"}, "Error: net.ipv4.tcp_tw_recycle is 1"),
         ({"counters": "Udp: InDatagrams InCsumErrors\nUdp: 9 7\n"}, "UdpInCsumErrors 7"),
