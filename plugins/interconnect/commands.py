@@ -15,7 +15,7 @@ from typing import Annotated
 from typer import Argument, Option
 
 from ovnloom.plugins.interconnect.leaving import forget_zone
-from ovnloom.plugins.interconnect.model import SECRET_NAME, ZONE_NAME
+from ovnloom.plugins.interconnect.model import SECRET_LABELS, SECRET_NAME, ZONE_NAME
 from ovnloom.plugins.interconnect.settings import InterconnectConfig
 from ovnloom.sdk import ClusterConfig, ConfigError, shown
 from ovnloom.sdk.commands import Kubeconfig, LogLevel, go_on_as
@@ -63,7 +63,8 @@ class Commands:
             if result.returncode:
                 raise ConfigError([f"the authority in {authority} cannot sign: {result.stderr.strip()}"])
             files = {path.name: base64.b64encode(path.read_bytes()).decode() for path in (authority / "ca.crt", certificate, key)}
-        print(json.dumps({"apiVersion": "v1", "kind": "Secret", "metadata": {"name": SECRET_NAME}, "data": files}, indent=2))
+        metadata = {"name": SECRET_NAME, "labels": SECRET_LABELS}
+        print(json.dumps({"apiVersion": "v1", "kind": "Secret", "metadata": metadata, "data": files}, indent=2))
 
     def forget(
         self,

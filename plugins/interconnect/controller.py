@@ -75,6 +75,7 @@ class IcController:
                 pause = None
                 try:
                     await self._reconcile(group)
+                    await self._adopt_secret()
                     self._failures = 0
                 except (ApiError, ConnectionError) as error:
                     self._failures += 1
@@ -152,6 +153,23 @@ class IcController:
         log.info("interconnect.left", zone=joined.zone)
         await self._publish(Status())
 
+    async def _adopt_secret(self) -> None:
+        """Makes ``ovn-ic-status`` the owner of the Secret, so that Kubernetes deletes it when the chart removes the plugin.
+
+        Only a Secret that ``ovnloom interconnect certificate`` has printed. Raises ``ApiError``.
+        """
+        secret, status = self._object(SECRET_NAME), self._object(STATUS_NAME)
+        if secret and status and model.SECRET_LABELS.items() <= secret.metadata.labels.items() and not secret.metadata.owner_references:
+            owner = {"apiVersion": CONFIG_MAPS.api_version, "kind": CONFIG_MAPS.kind, "name": STATUS_NAME, "uid": status.metadata.uid}
+            await self._patch(
+                SECRETS, SECRET_NAME, {"metadata": {"resourceVersion": secret.metadata.resource_version, "ownerReferences": [owner]}}
+            )
+
+    async def _patch(self, kind: Kind[ConfigMap], name: str, patch: Mapping[str, object]) -> None:
+        path, body = kind.path(self._namespace, name), msgspec.json.encode(patch)
+        answer = await self._client.request("PATCH", path, body=body, content_type="application/merge-patch+json")
+        self._caches[name].upsert(msgspec.json.decode(answer, type=ConfigMap))
+
     def _write_certificate(self) -> Tls | None:
         """Writes the Secret to files. Raises ``NoCertificate``."""
         if not self._use_tls:
@@ -179,10 +197,7 @@ class IcController:
         text = "" if status == Status() else msgspec.json.format(msgspec.json.encode(status), indent=0).decode()
         stored = self._object(STATUS_NAME)
         if stored is None or stored.data.get(STATUS_KEY, "") != text:
-            patch = msgspec.json.encode({"data": {STATUS_KEY: text or None}})
-            path = CONFIG_MAPS.path(self._namespace, STATUS_NAME)
-            answer = await self._client.request("PATCH", path, body=patch, content_type="application/merge-patch+json")
-            self._caches[STATUS_NAME].upsert(msgspec.json.decode(answer, type=ConfigMap))
+            await self._patch(CONFIG_MAPS, STATUS_NAME, {"data": {STATUS_KEY: text or None}})
             log.info("interconnect.status", routes=len(status.routes), gateways=len(status.gateways), problems=status.problems)
         self._status = status
 

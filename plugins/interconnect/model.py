@@ -12,6 +12,7 @@ import msgspec
 from ovnloom.sdk import Fields, Kind, Object, net, shown
 
 CONFIG_NAME, STATUS_NAME, SECRET_NAME = "ovn-ic-config", "ovn-ic-status", "ovn-ic-tls"
+SECRET_LABELS = {"app.kubernetes.io/managed-by": "ovn-ic-controller"}  # a Secret with these is deleted with the plugin
 STATUS_KEY = "status"
 KEYS = ("enable-ic", "az-name", "ic-db-host", "ic-nb-port", "ic-sb-port", "gw-nodes", "auto-route")
 NB_PORT, SB_PORT = 6645, 6646

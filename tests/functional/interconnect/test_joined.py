@@ -42,13 +42,16 @@ async def test_from_joining_to_leaving() -> None:
             east.make(SECRETS, server.secret("east"))
             await until(lambda: "east" in server.sbctl("show"))
 
-            west.make(SECRETS, server.secret("west"))
+            west.make(SECRETS, server.secret("west") | {"metadata": {"name": "ovn-ic-tls"}})  # as an administrator makes it
             west.configure(server, gw_nodes="n4", az_name="east")
             await until(lambda: west.told("another cluster is called east"))
             west.change(az_name="west")
             await east.follow_labels("n1")
             await west.follow_labels("n4")
             await may_not_add_switches(server, west)
+            [owner] = east.get(f"{SECRETS}/ovn-ic-tls")["metadata"]["ownerReferences"]
+            assert owner["uid"] == east.get(f"{CONFIG_MAPS}/ovn-ic-status")["metadata"]["uid"]
+            assert "ownerReferences" not in west.get(f"{SECRETS}/ovn-ic-tls")["metadata"]
 
             # Policies of both kinds of gateways would send this traffic to a node.
             west.subnet("central", "10.71.0.0/24", gatewayType="centralized", gatewayNode="n4", natOutgoing=True)
