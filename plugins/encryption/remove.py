@@ -1,7 +1,8 @@
 """Takes off a node what the plugin has left there.
 
 start-agent.sh runs it when the plugin is not enabled any more. After ``helm uninstall``, when neither the switch nor the API server can be
-asked, cleanup-node.py runs it with ``--stopped FOLDER``, the folder of the switch's sockets.
+asked, cleanup-node.py runs it with ``--stopped FOLDER``, the folder of the switch's sockets. Then await-cleanup.py calls
+``unmark_all_nodes``.
 """
 
 from __future__ import annotations
@@ -11,6 +12,7 @@ import asyncio
 import json
 import os
 import shutil
+from http import HTTPStatus
 from pathlib import Path
 
 from ovnloom.plugins.encryption import kernel, programs, switch
@@ -32,14 +34,29 @@ async def leave(node: str, kubeconfig: str) -> None:
     kernel.remove_tables("inet")
     kernel.remove_routes()
     switch.disconnect_bridges(state, folder)
-    marks = {"labels": {TUNNEL_MODE: None}, "annotations": {WIREGUARD_KEYS: None, ROTATE_KEY: None}}
     async with Client.load(kubeconfig) as client:
-        body = json.dumps({"metadata": marks}).encode()
-        await client.request("PATCH", NODES.path(name=node), body=body, content_type="application/merge-patch+json")
+        await unmark_node(client, node)
     await asyncio.sleep(NOTICE)
     programs.change(*switch.VSCTL, "--if-exists", "del-br", BRIDGE)
     clean_kernel(folder)
     programs.change(*switch.VSCTL, "--no-wait", "remove", switch.DATABASE, ".", "external_ids", AWAITED_TABLE, TUNNEL_OVERHEAD)
+
+
+async def unmark_node(client: Client, name: str) -> None:
+    """Removes the plugin's label and annotations from a Node. Raises ``ApiError``."""
+    marks = {"labels": {TUNNEL_MODE: None}, "annotations": {WIREGUARD_KEYS: None, ROTATE_KEY: None}}
+    body = json.dumps({"metadata": marks}).encode()
+    await client.request("PATCH", NODES.path(name=name), body=body, content_type="application/merge-patch+json")
+
+
+async def unmark_all_nodes(client: Client) -> None:
+    """Raises ``ApiError``."""
+    for node in json.loads(await client.request("GET", NODES.path()))["items"]:
+        try:
+            await unmark_node(client, node["metadata"]["name"])
+        except ApiError as error:
+            if error.status != HTTPStatus.NOT_FOUND:
+                raise
 
 
 def clean_kernel(folder: Path) -> None:

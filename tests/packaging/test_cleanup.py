@@ -12,6 +12,7 @@ from types import ModuleType
 import pytest
 
 from ovnloom.core.kube.client import ApiError, Client
+from ovnloom.core.names import ROTATE_KEY, TUNNEL_MODE, WIREGUARD_KEYS
 from tests.functional.apiserver import ApiServer
 from tests.packaging.box import SCRIPTS, Box, wait_for
 from tests.packaging.chart import find, render
@@ -198,6 +199,19 @@ async def test_the_hook_does_not_wait_for_dead_nodes(
     async with Client.load(str(apiserver.kubeconfig)) as client:
         await asyncio.wait_for(waiting.ready(client, namespace, "c"), 60)
     assert "1 of 2 nodes are clean; not cleaned, because they do not answer: dead" in capsys.readouterr().out
+
+
+async def test_the_hook_takes_the_marks_of_encryption_off_the_nodes(apiserver: ApiServer) -> None:
+    marks = {"labels": {TUNNEL_MODE: "strict", "zone": "a"}, "annotations": {WIREGUARD_KEYS: "keys", ROTATE_KEY: "1"}}
+    apiserver.request("POST", "/api/v1/nodes", {"metadata": {"name": "encrypted", **marks}})
+    async with Client.load(str(apiserver.kubeconfig)) as client:
+        await script("await-cleanup").unmark_all_nodes(client)
+    left = apiserver.request("GET", "/api/v1/nodes/encrypted")["metadata"]
+    apiserver.request("DELETE", "/api/v1/nodes/encrypted")
+    assert (left["labels"], left.get("annotations")) == ({"zone": "a"}, None)
+    manifests = render(cleanup={"enabled": "always"}, config={"morePlugins": {"encryption": {}}})
+    assert find(manifests, "Job", "ovnloom-cleanup")["spec"]["template"]["spec"]["containers"][0]["command"][-1] == "--encryption"
+    assert find(manifests, "ClusterRole", "ovnloom-cleanup")["rules"][0]["verbs"] == ["list", "patch"]
 
 
 def test_hooks_come_in_order_and_go() -> None:

@@ -17,6 +17,8 @@ from tests.sandbox.test_life import finish, loom, plan, pytestmark
 
 __all__ = ["plan", "pytestmark"]
 
+VLAN = '{"apiVersion": "kubeovn.io/v1", "kind": "Vlan", "metadata": {"name": "office"}, "spec": {"id": 10, "provider": "net1"}}'
+
 
 @pytest.fixture
 def bed(plan: Plan) -> Iterator[Plan]:
@@ -65,6 +67,9 @@ def test_it_goes_and_comes_again(bed: Plan) -> None:
     install.wait_pods(bed)
     install.check_pods(bed)
 
+    kubectl(bed, "apply", "-f", "-", stdin=VLAN)
+    until(lambda: kubectl(bed, "get", "vlan", "office", "-o", "jsonpath={.metadata.finalizers}"), "the Vlan's finalizer", 30)
     shell(uninstall)
     shell(everything)
     assert "kubeovn" not in kubectl(bed, "get", "crds", "-o", "name")
+    assert "ovn.kubernetes.io/" not in kubectl(bed, "get", "nodes,namespaces", "-o", "json")

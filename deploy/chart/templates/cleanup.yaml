@@ -1,9 +1,10 @@
 {{- /* After `helm uninstall`: a pod on each node takes off what the product left there (cleanup-node.py); the Job waits for all of
-them, and when it has ended Helm removes the four. `helm uninstall --no-hooks` leaves the nodes as they are.
+them, and when it has ended Helm removes them. `helm uninstall --no-hooks` leaves the nodes as they are.
 
 Who renders without a cluster gets them only on demand: `helm template | kubectl apply -f -` knows no hooks, and would clean nodes at once. */}}
 {{- if or (eq (toString .Values.cleanup.enabled) "always") (and .Values.cleanup.enabled (lookup "v1" "Node" "" "").items) }}
 {{- $annotations := dict "helm.sh/hook" "post-delete" "helm.sh/hook-delete-policy" "before-hook-creation,hook-succeeded" }}
+{{- $encryption := include "ovnloom.enabled" (list . "encryption") }}
 apiVersion: v1
 kind: ServiceAccount
 metadata:
@@ -36,6 +37,27 @@ metadata:
 roleRef: {apiGroup: rbac.authorization.k8s.io, kind: Role, name: ovnloom-cleanup}
 subjects:
   - {kind: ServiceAccount, name: ovnloom-cleanup, namespace: {{ .Values.namespace }}}
+{{- if $encryption }}
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRole
+metadata:
+  name: ovnloom-cleanup
+  annotations: {{ toJson (merge (dict "helm.sh/hook-weight" "-5") $annotations) }}
+rules:
+  - apiGroups: [""]
+    resources: [nodes]
+    verbs: [list, patch]  # their label would go on saying that they encrypt
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRoleBinding
+metadata:
+  name: ovnloom-cleanup
+  annotations: {{ toJson (merge (dict "helm.sh/hook-weight" "-5") $annotations) }}
+roleRef: {apiGroup: rbac.authorization.k8s.io, kind: ClusterRole, name: ovnloom-cleanup}
+subjects:
+  - {kind: ServiceAccount, name: ovnloom-cleanup, namespace: {{ .Values.namespace }}}
+{{- end }}
 ---
 apiVersion: apps/v1
 kind: DaemonSet
@@ -118,7 +140,7 @@ spec:
       containers:
         - name: wait
           {{- include "ovnloom.containerImage" . | nindent 10 }}
-          command: [/kube-ovn/await-cleanup.py, {{ .Values.namespace }}, ovnloom-cleanup]
+          command: [/kube-ovn/await-cleanup.py, {{ .Values.namespace }}, ovnloom-cleanup{{ if $encryption }}, --encryption{{ end }}]
           securityContext:
             readOnlyRootFilesystem: true
             allowPrivilegeEscalation: false

@@ -1,7 +1,9 @@
 #!/opt/ovnloom/bin/python
 """Waits until the clean-up has ended on every node: until all pods of the DaemonSet NAMESPACE/NAME are Ready. Prints who is missing.
 
-A node whose kubelet does not take its pod within a minute is dead. It is named, and nobody waits for it."""
+A node whose kubelet does not take its pod within a minute is dead. It is named, and nobody waits for it.
+
+Usage: await-cleanup.py NAMESPACE NAME [--encryption]. The option then removes that plugin's label and annotations from all Nodes."""
 
 from __future__ import annotations
 
@@ -13,6 +15,7 @@ import msgspec
 
 from ovnloom.core.errors import ConfigError
 from ovnloom.core.kube.client import ApiError, Client
+from ovnloom.plugins.encryption.remove import unmark_all_nodes
 
 INTERVAL = 1.0  # seconds; a hook that runs once needs no watch
 PATIENCE = 60.0  # seconds
@@ -73,15 +76,17 @@ async def ready(client: Client, namespace: str, name: str) -> None:
         await asyncio.sleep(INTERVAL)
 
 
-async def main(namespace: str, name: str) -> None:
+async def main(namespace: str, name: str, *, with_encryption: bool) -> None:
     async with Client.load() as client:
         await ready(client, namespace, name)
+        if with_encryption:  # not earlier: an agent that still runs would mark its Node again
+            await unmark_all_nodes(client)
 
 
 if __name__ == "__main__":
-    if len(sys.argv) != 3:
+    if len(sys.argv) < 3 or sys.argv[3:] not in ([], ["--encryption"]):
         sys.exit(__doc__)
     try:
-        asyncio.run(main(sys.argv[1], sys.argv[2]))
+        asyncio.run(main(sys.argv[1], sys.argv[2], with_encryption="--encryption" in sys.argv))
     except (ApiError, ConfigError) as error:
         sys.exit(str(error))
