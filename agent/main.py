@@ -33,6 +33,7 @@ from ovnloom.agent.pod_network.desired import desired_in
 from ovnloom.agent.pod_network.pods import PodNetworks
 from ovnloom.agent.pod_ports import PodPorts
 from ovnloom.agent.pod_state import PodStates
+from ovnloom.agent.port_backup import PortBackup
 from ovnloom.agent.ra_guard import RaGuard, mark_older_ports
 from ovnloom.agent.request import CONFIGURATION, FAILED, CniError, Request
 from ovnloom.agent.traffic import marked
@@ -133,6 +134,7 @@ class Agent:
         process_metrics.observe(self.client)
         self.pod_ports = PodPorts(self.switch)
         notes = Path(options.ovs_socket.removeprefix("unix:")).parent
+        self.port_backup = PortBackup(self.switch, self.pod_ports, notes / "pod-ports")
         self.pod_networks = PodNetworks(
             self.switch,
             self.pod_ports,
@@ -224,6 +226,7 @@ class Agent:
     def _port_changed(self, port: str) -> None:
         self.pod_states.port_changed(port)
         self.pod_networks.port_changed(port)
+        self.port_backup.port_changed(port)
 
     def _pod_config_changed(self, config: PodConfig) -> None:
         self.pod_networks.config_changed(config)
@@ -338,6 +341,7 @@ class Agent:
             self._synced = True
             self.pod_states.call_for_all()
             tasks.create_task(mark_older_ports(self.switch, self.pods, IpObjects(self.client)))
+            tasks.create_task(self.port_backup.run())
             tasks.create_task(self.pod_networks.run())
             tasks.create_task(self.events.run())
             tasks.create_task(self.workers.run())

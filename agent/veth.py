@@ -155,6 +155,11 @@ def delete(host: str) -> bool:
         return True
 
 
+def exists(host: str) -> bool:
+    with IPRoute() as netlink:
+        return bool(netlink.link_lookup(ifname=host))
+
+
 @kernel.consistent
 def ends() -> list[str]:
     """The names of all node's ends, also of those that are not on the switch."""

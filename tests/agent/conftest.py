@@ -190,15 +190,15 @@ async def running(node: TestNode, patience: float = PATIENCE, config: Config | N
     agent._synced = agent._bound = True
     agent._plugin_kinds.unsynced.clear()
     agent.switch.start()
-    host = asyncio.create_task(agent.host.run())
+    workers = asyncio.gather(agent.host.run(), agent.port_backup.run())
     runner = await serve_cni(cni_application(agent.answer), bed.socket)
     try:
         yield bed
     finally:
         await runner.cleanup()
-        host.cancel()
+        workers.cancel()
         with suppress(asyncio.CancelledError):
-            await host
+            await workers
         await agent.switch.stop()
 
 

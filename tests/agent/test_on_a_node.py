@@ -198,6 +198,35 @@ async def test_the_databases_end_is_survived(bed: Bed, netns: str) -> None:
     assert (await bed.add(netns)).status == 200
 
 
+def lose_database(node: Node) -> None:
+    node.close()
+    (node.home / "conf.db").unlink()
+    node.start_database()
+    node.start_switch()
+
+
+async def test_ports_come_back_after_the_database_is_lost(a_node: Node, netns: str) -> None:
+    """But not one that somebody has removed, nor that of a pod which has ended meanwhile."""
+    async with running(a_node) as bed:
+        await bed.ready()
+        with pod_namespace(f"{a_node.home.name}-removed") as removed, pod_namespace(f"{a_node.home.name}-ended") as ended:
+            for name, container, namespace in (("p", "abcdef0123456789", netns), ("q", "1" * 16, removed), ("r", "2" * 16, ended)):
+                bed.pod(name, f"uid-{name}")
+                assert (await bed.add(namespace, container=container, pod=name, uid=f"uid-{name}")).status == 200
+            ids = {key: value for key, value in bed.agent.switch.interfaces[PORT].external_ids.items() if key != "ovn-installed"}
+            await asyncio.to_thread(a_node.vsctl, "del-port", "111111111111_h")
+            sh("ip", "link", "delete", "222222222222_h")
+            await asyncio.to_thread(lose_database, a_node)
+            saved = a_node.home / "pod-ports"
+            await eventually(lambda: sorted(ports(bed)) == [PORT, "ovn0"] and len([*saved.iterdir()]) == 1, "only the pod's port is back")
+    lose_database(a_node)  # while no agent runs
+    async with running(a_node) as bed:
+        await bed.plugged(PORT)
+        assert bed.agent.switch.interfaces[PORT].external_ids == ids
+        assert (await bed.call("del", netns)).status == 200
+        assert not [*saved.iterdir()]
+
+
 async def test_node_state_is_asked_again_for_the_pods_that_were_read_and_for_no_other(bed: Bed) -> None:
     asked: list[str] = []
 

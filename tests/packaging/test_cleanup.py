@@ -36,6 +36,7 @@ mkdir -p /tmp/host/cni-conf /tmp/host/cni-bin /tmp/host/ovn /tmp/host/run-centra
 touch /tmp/host/cni-conf/01-kube-ovn.conflist /tmp/host/cni-conf/10-other.conf
 touch /tmp/host/cni-bin/kube-ovn /tmp/host/cni-bin/portmap /tmp/host/ovn/ovnnb_db.db
 ln -s /etc/openvswitch /tmp/host/openvswitch; ln -s /run/openvswitch /tmp/host/run-openvswitch; ln -s /run/ovn /tmp/host/run-ovn
+mkdir -p /run/openvswitch/pod-ports; touch /run/openvswitch/pod-ports/abcdef012345_h.json
 nft add table inet ovnloom; nft add table inet other
 nft 'add chain inet other f { type filter hook forward priority 0; policy drop; }'
 nft add rule inet other f iifname ovn0 accept comment '"ovnloom"'; nft add rule inet other f iifname ovn1 accept

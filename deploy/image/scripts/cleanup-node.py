@@ -33,6 +33,8 @@ FILES = {
     "log-ovn": r"(ovn-controller|ovn-northd|ovsdb-server-(nb|sb|nodes))\.log(\.1)?",
     "log-openvswitch": r"(ovs-vswitchd|ovsdb-server)\.log(\.1)?",
     "run-openvswitch": PROGRAM + r"|db\.sock|br-(int|phy|wg)\.(mgmt|snoop)|kube-ovn-daemon\.sock",
+    "run-openvswitch/pod-ports": r".*\.json",
+    "run-openvswitch/pod-networks": r".*\.(json|new)",
     "run-ovn": PROGRAM + r"|ovn[ns]b_db\.sock|node(-ca)?\.crt(\.new)?",
     "run-central": r".*",
 }
@@ -187,7 +189,8 @@ def main() -> None:
     leave_firewalls()
     for folder in ("ovn", "run-ovn", "run-central", "log-ovn") if shared else (*INSIDE, "log-ovn", "log-openvswitch"):
         remove_files(folder)
-    remove_files("ovn/ic")
+    for folder in ("ovn/ic", "run-openvswitch/pod-ports", "run-openvswitch/pod-networks"):
+        remove_files(folder)
     print("clean", flush=True)
 
 
