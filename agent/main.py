@@ -35,7 +35,7 @@ from ovnloom.agent.pod_ports import PodPorts
 from ovnloom.agent.pod_state import PodStates
 from ovnloom.agent.port_backup import PortBackup
 from ovnloom.agent.ra_guard import RaGuard, mark_older_ports
-from ovnloom.agent.request import CONFIGURATION, FAILED, CniError, Request
+from ovnloom.agent.request import CONFIGURATION, FAILED, TRY_AGAIN, CniError, Request
 from ovnloom.agent.traffic import marked
 from ovnloom.agent.uplink.uplinks import Uplinks
 from ovnloom.core import packages
@@ -91,6 +91,7 @@ class Options:
 
 
 START_TIMEOUT = 30.0  # seconds that the agent waits at its start for packages, and for kinds that only plugins read
+RESTORE_TIMEOUT = 10.0  # seconds that a request of the runtime waits for lost ports
 
 
 class Agent:
@@ -361,7 +362,18 @@ class Agent:
         if self._options.non_primary and request.verb == "add" and request.provider == DEFAULT_PROVIDER:
             message = "another CNI plugin makes eth0 of pods (cluster.nonPrimaryCni), so ovnloom has no default network for them"
             raise CniError(CONFIGURATION, message, version=request.version)
+        if self.port_backup.is_restoring and request.verb != "status":  # GC would take the veths of missing ports for garbage
+            await self._wait_for_lost_ports(request)
         return await self.cni.handle(request)
+
+    async def _wait_for_lost_ports(self, request: Request) -> None:
+        try:
+            async with asyncio.timeout(RESTORE_TIMEOUT):
+                await self.port_backup.restored.wait_until(lambda: not self.port_backup.is_restoring)
+        except TimeoutError:
+            raise CniError(
+                TRY_AGAIN, "the switch has lost the ports of pods, and they are not restored yet", version=request.version
+            ) from None
 
     async def _offer_network(self) -> bool:
         """Writes the configuration list, by which the node gets its network from us. Returns whether it was missing.

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import errno
 import hashlib
+import socket
 from collections.abc import Container, Iterable, Iterator, Mapping
 from contextlib import contextmanager, suppress
 from dataclasses import dataclass
@@ -156,8 +157,11 @@ def delete(host: str) -> bool:
 
 
 def exists(host: str) -> bool:
-    with IPRoute() as netlink:
-        return bool(netlink.link_lookup(ifname=host))
+    try:
+        socket.if_nametoindex(host)
+    except OSError:
+        return False
+    return True
 
 
 @kernel.consistent

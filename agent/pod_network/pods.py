@@ -114,7 +114,7 @@ class PodNetworks:
             return
         if port not in self._switch.interfaces:
             if self._switch.connected:
-                self._drop([port])
+                self._drop([port], keep_undo_log=True)  # the pod still runs, and its port may be restored
         elif self._pod_to_adopt(port):
             self._track(asyncio.create_task(self._adopt(port)))
 
@@ -170,7 +170,7 @@ class PodNetworks:
         )
         return managed
 
-    def _drop(self, ports: Collection[str]) -> list[asyncio.Task[None]]:
+    def _drop(self, ports: Collection[str], *, keep_undo_log: bool = False) -> list[asyncio.Task[None]]:
         stopping = []
         for key, managed in list(self._managed.items()):
             managed.ports.difference_update(ports)
@@ -178,7 +178,8 @@ class PodNetworks:
                 del self._managed[key]
                 stopping.append(task := managed.reconciler.stop())
                 self._track(task)
-                task.add_done_callback(partial(self._delete_undo_log, managed))
+                if not keep_undo_log:
+                    task.add_done_callback(partial(self._delete_undo_log, managed))
                 self.configs.report(key, PodConfigStatus(managed.uid, {}, managed.error))
         return stopping
 

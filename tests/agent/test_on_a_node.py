@@ -221,7 +221,10 @@ async def test_ports_come_back_after_the_database_is_lost(a_node: Node, netns: s
             await eventually(lambda: sorted(ports(bed)) == [PORT, "ovn0"] and len([*saved.iterdir()]) == 1, "only the pod's port is back")
     lose_database(a_node)  # while no agent runs
     async with running(a_node) as bed:
-        await bed.plugged(PORT)
+        await bed.agent.switch.changes.wait_until(lambda: bed.agent.switch.connected)
+        assert (
+            await bed.call("gc", **{"cni.dev/valid-attachments": [{"containerID": "abcdef0123456789", "ifname": "eth0"}]})
+        ).status == 200
         assert bed.agent.switch.interfaces[PORT].external_ids == ids
         assert (await bed.call("del", netns)).status == 200
         assert not [*saved.iterdir()]
