@@ -21,6 +21,7 @@ import structlog
 from ovnloom.plugins.interconnect import leaving, model, shared
 from ovnloom.plugins.interconnect.link import Link, LocalOvn, remote_of
 from ovnloom.plugins.interconnect.model import CONFIG_MAPS, CONFIG_NAME, SECRET_NAME, STATUS_KEY, STATUS_NAME, ConfigMap, Membership, Status
+from ovnloom.sdk import Object
 from ovnloom.sdk.commands import configure_log, run_until_signal
 from ovnloom.sdk.kubernetes import ApiError, Cache, Client, Kind, Reflector
 from ovnloom.sdk.ovn import Tls
@@ -29,6 +30,8 @@ from ovnloom.sdk.programs import delay
 log = structlog.get_logger()
 
 SECRETS: Kind[ConfigMap] = Kind("", "v1", "secrets", "Secret", ConfigMap)
+SERVICE_ACCOUNTS: Kind[Object] = Kind("", "v1", "serviceaccounts", "ServiceAccount", Object)
+ACCOUNT_NAME = "ovn-ic-controller"
 SECRET_KEYS = ("tls.key", "tls.crt", "ca.crt")  # in the order of ``Tls``
 ATTEMPTS_TO_LEAVE = 3  # when moving to other databases: the old ones may be gone
 FORGET_COMMAND = "kubectl -n kube-system exec deploy/ovn-ic-server -- ovnloom interconnect forget"
@@ -73,9 +76,9 @@ class IcController:
             while True:
                 self._changed.clear()
                 pause = None
+                await self._adopt_secret()
                 try:
                     await self._reconcile(group)
-                    await self._adopt_secret()
                     self._failures = 0
                 except (ApiError, ConnectionError) as error:
                     self._failures += 1
@@ -154,16 +157,20 @@ class IcController:
         await self._publish(Status())
 
     async def _adopt_secret(self) -> None:
-        """Makes ``ovn-ic-status`` the owner of the Secret, so that Kubernetes deletes it when the chart removes the plugin.
+        """Makes this program's ServiceAccount the owner of the Secret, so that Kubernetes deletes it when the chart removes the plugin.
 
-        Only a Secret that ``ovnloom interconnect certificate`` has printed. Raises ``ApiError``.
+        Only a Secret that ``ovnloom interconnect certificate`` has printed. After a failure, the next change tries again.
         """
-        secret, status = self._object(SECRET_NAME), self._object(STATUS_NAME)
-        if secret and status and model.SECRET_LABELS.items() <= secret.metadata.labels.items() and not secret.metadata.owner_references:
-            owner = {"apiVersion": CONFIG_MAPS.api_version, "kind": CONFIG_MAPS.kind, "name": STATUS_NAME, "uid": status.metadata.uid}
-            await self._patch(
-                SECRETS, SECRET_NAME, {"metadata": {"resourceVersion": secret.metadata.resource_version, "ownerReferences": [owner]}}
-            )
+        secret = self._object(SECRET_NAME)
+        if not secret or secret.metadata.owner_references or not model.SECRET_LABELS.items() <= secret.metadata.labels.items():
+            return
+        try:
+            account = json.loads(await self._client.request("GET", SERVICE_ACCOUNTS.path(self._namespace, ACCOUNT_NAME)))
+            owner = {"apiVersion": "v1", "kind": SERVICE_ACCOUNTS.kind, "name": ACCOUNT_NAME, "uid": account["metadata"]["uid"]}
+            metadata = {"resourceVersion": secret.metadata.resource_version, "ownerReferences": [owner]}
+            await self._patch(SECRETS, SECRET_NAME, {"metadata": metadata})
+        except ApiError as error:
+            log.warning("interconnect.secret_not_adopted", reason=str(error))
 
     async def _patch(self, kind: Kind[ConfigMap], name: str, patch: Mapping[str, object]) -> None:
         path, body = kind.path(self._namespace, name), msgspec.json.encode(patch)

@@ -21,7 +21,7 @@ log = structlog.get_logger()
 LOCAL_NORTHBOUND, LOCAL_SOUTHBOUND = "OVN_Northbound", "OVN_Southbound"
 FAILURES_BEFORE_REPORT = 3  # in a row; so that a mere restart is not reported
 CONNECT_TIMEOUT = 5.0  # seconds
-STABLE_AFTER = 60.0  # seconds that ovn-ic must run until earlier exits are forgotten
+STABLE_AFTER = 60.0  # seconds that ovn-ic must run before earlier exits are forgotten
 
 
 @dataclass(frozen=True, slots=True)
@@ -55,7 +55,7 @@ class Link:
     @property
     def tables(self) -> shared.Tables | None:
         """``None`` while a database does not answer."""
-        if len(self._tables) <= len(shared.COLUMNS):
+        if len(self._tables) <= len(shared.COLUMNS):  # it needs the shared databases and the local northbound one
             return None
         return {name: rows for tables in self._tables.values() for name, rows in tables.items()}
 

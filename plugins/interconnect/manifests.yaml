@@ -59,7 +59,8 @@ metadata: {name: "system:ovn-ic-controller"}
 rules:
   - {apiGroups: [""], resources: [configmaps], resourceNames: [ovn-ic-config], verbs: [list, watch]}
   - {apiGroups: [""], resources: [configmaps], resourceNames: [ovn-ic-status], verbs: [list, watch, patch]}
-  - {apiGroups: [""], resources: [secrets], resourceNames: [ovn-ic-tls], verbs: [list, watch, patch, delete]}  # some API servers let only those name an owner who may delete
+  - {apiGroups: [""], resources: [secrets], resourceNames: [ovn-ic-tls], verbs: [list, watch, patch, delete]}  # OwnerReferencesPermissionEnforcement requires delete to set an owner
+  - {apiGroups: [""], resources: [serviceaccounts], resourceNames: [ovn-ic-controller], verbs: [get]}
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: RoleBinding

@@ -80,7 +80,7 @@ class InterconnectPlugin(Plugin):
         if not _has_joined(config, status):
             yield f"other clusters: this one has not joined them yet; see the Events of ConfigMap {CONFIG_NAME}"
         elif subnet.spec.vpc not in ("", self.cluster.router):
-            yield f"other clusters are not reached from Vpc {subnet.spec.vpc}, only from {self.cluster.router}"
+            yield f"other clusters are not reachable from Vpc {subnet.spec.vpc}, only from {self.cluster.router}"
         elif not config.auto_route:
             yield f"other clusters are reached by static routes only: auto-route is off in ConfigMap {CONFIG_NAME}"
         elif not routes.is_advertised(subnet, self.cluster):

@@ -16,6 +16,7 @@ from tests.thorough import FULL
 pytestmark = [pytest.mark.node, pytest.mark.ovn, pytest.mark.kube]
 
 SECRETS = "/api/v1/namespaces/kube-system/secrets"
+ACCOUNTS = "/api/v1/namespaces/kube-system/serviceaccounts"
 DEFAULT_BLOCKS = {"10.16.0.0/16", "fd00:10:16::/112", "10.17.0.0/16", "fd00:10:17::/112"}
 
 
@@ -39,6 +40,7 @@ async def test_from_joining_to_leaving() -> None:
             before = east.ovn.nbctl("show"), east.ovn.nbctl("lr-policy-list", "ovn-cluster")
             east.configure(server, gw_nodes="n1")
             await until(lambda: east.told("the Secret ovn-ic-tls"))
+            east.make(ACCOUNTS, {"metadata": {"name": "ovn-ic-controller"}})
             east.make(SECRETS, server.secret("east"))
             await until(lambda: "east" in server.sbctl("show"))
 
@@ -50,7 +52,7 @@ async def test_from_joining_to_leaving() -> None:
             await west.follow_labels("n4")
             await may_not_add_switches(server, west)
             [owner] = east.get(f"{SECRETS}/ovn-ic-tls")["metadata"]["ownerReferences"]
-            assert owner["uid"] == east.get(f"{CONFIG_MAPS}/ovn-ic-status")["metadata"]["uid"]
+            assert owner["uid"] == east.get(f"{ACCOUNTS}/ovn-ic-controller")["metadata"]["uid"]
             assert "ownerReferences" not in west.get(f"{SECRETS}/ovn-ic-tls")["metadata"]
 
             # Policies of both kinds of gateways would send this traffic to a node.
