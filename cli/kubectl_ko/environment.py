@@ -80,8 +80,8 @@ def configuration_faults(facts: Mapping[str, str]) -> list[str]:
         return [f"Error: /etc/cni/net.d/{names[0]} comes before {chained[0]}, so new pods start without Cilium and its policies: {fix}"]
     if chained and facts["datapath"].strip() == "netdev":
         return [
-            "with the userspace datapath, Cilium cannot keep a pod from sending, and a pod that it isolates fails its HTTP and TCP "
-            "probes: use exec probes (docs/cilium.md)"
+            "with the userspace datapath, Cilium cannot enforce egress policies, and pods isolated by an ingress policy fail HTTP "
+            "and TCP probes: use exec probes (docs/cilium.md)"
         ]
     return []
 

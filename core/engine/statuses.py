@@ -8,7 +8,7 @@ import structlog
 
 from ovnloom.core import status
 from ovnloom.core.desired.publish import Write
-from ovnloom.core.desired.values import AddressPool, SubnetAddresses
+from ovnloom.core.desired.values import AddressPool, RowKey, SubnetAddresses
 from ovnloom.core.engine.conflicts import ROW_CONFLICT
 from ovnloom.core.engine.failures import NotAsked
 from ovnloom.core.pod_config import POD_CONFIGS
@@ -20,7 +20,6 @@ if TYPE_CHECKING:
     from ovnloom.core.engine.pending_rows import PendingRows
     from ovnloom.core.engine.render import Rendering
     from ovnloom.core.kube.resource import Key, Object
-    from ovnloom.core.ovn.schema import RowKey
 
 log = structlog.get_logger()
 
@@ -28,7 +27,7 @@ log = structlog.get_logger()
 class Statuses:
     def __init__(self, store: Store, publisher: Publisher, rendering: Rendering, pending_rows: PendingRows) -> None:
         self._store, self._publisher, self._rendering, self._pending_rows = store, publisher, rendering, pending_rows
-        self._readers = ReaderIndex()  # of what changes without the reader being rendered
+        self._readers = ReaderIndex()  # statuses that read PodConfigs or UUIDs of rows, which change without a new rendering
 
     def changed(self, key: Key, new: Object | None) -> None:
         """An object changed or went. If it is a PodConfig, which has a node's report, each status that was computed from it is due."""

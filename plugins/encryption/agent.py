@@ -71,7 +71,7 @@ class EncryptionAgent(Plugin):
         """Until cancelled. What it has set up stays, so packets pass while the agent restarts."""
         worker = _Worker(self.config, context)
         async with asyncio.TaskGroup() as tasks:
-            tasks.create_task(changes.watch(switch_folder(), worker.node_changed))
+            tasks.create_task(changes.watch(switch_folder(), worker.host_changed))
             tasks.create_task(worker.follow_nodes())
             while True:
                 self._outcome = await worker.next_pass() or self._outcome
@@ -84,12 +84,12 @@ class _Worker:
         self._config, self._context, self._mesh = config, context, Mesh(config)
         self._inputs: NodeInputs | None = None
         self._state: switch.SwitchState | None = None
-        self._woken, self._whole, self._due = asyncio.Event(), True, time.time() + MAX_PAUSE
+        self._woken, self._full_resync, self._due = asyncio.Event(), True, time.time() + MAX_PAUSE
         self._failures, self._failing_since = 0, 0.0
         self._warned: dict[str, tuple[str, float]] = {}  # by reason: the last message, and when
 
-    def node_changed(self) -> None:
-        self._whole = True
+    def host_changed(self) -> None:
+        self._full_resync = True
         self._woken.set()
 
     async def follow_nodes(self) -> None:
@@ -117,12 +117,12 @@ class _Worker:
         if (inputs := self._inputs) is None:
             return None
         own = next(claim for claim in inputs.claims if claim.node == self._context.node)
-        whole, self._whole = self._whole, False
+        full_resync, self._full_resync = self._full_resync, False
         try:
-            if whole or self._state is None:
+            if full_resync or self._state is None:
                 self._state = await switch.read(switch_folder())
             outcome = await asyncio.to_thread(
-                self._mesh.converge, own, inputs.claims, inputs.request, self._state, time.time(), whole=whole
+                self._mesh.converge, own, inputs.claims, inputs.request, self._state, time.time(), full_resync=full_resync
             )
             self._due, problem = outcome.due, outcome.problem
             await self._publish(outcome, own, inputs.label)
@@ -141,7 +141,7 @@ class _Worker:
         now = time.time()
         if problem:
             self._failures, self._failing_since = self._failures + 1, self._failing_since or now
-            self._whole, self._due = True, min(self._due, now + delay(self._failures, first=0.2, most=10.0))
+            self._full_resync, self._due = True, min(self._due, now + delay(self._failures, first=0.2, most=10.0))
             log.warning("encryption.failed", reason=problem, failures=self._failures)
         else:
             self._failures, self._failing_since = 0, 0.0

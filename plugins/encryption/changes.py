@@ -1,4 +1,4 @@
-"""Says when the switch's tunnels, or something of ours in the kernel, may have changed. Pods that come and go say nothing here."""
+"""Says when the switch's tunnels, or something of ours in the kernel, may have changed. New or deleted Pods do not count."""
 
 from __future__ import annotations
 

@@ -56,8 +56,9 @@ class Mesh:
         self._lost: dict[str, float] = {}  # peers without one, and since when
         self._refusals_checked = 0.0
 
-    def converge(self, own: Claim, claims: Sequence[Claim], request: str, state: SwitchState, now: float, *, whole: bool) -> Outcome:
-        """*request* is the Node's annotation ``rotate-key``. *whole*: more than keys and handshakes may have changed. Raises ``OSError``.
+    def converge(self, own: Claim, claims: Sequence[Claim], request: str, state: SwitchState, now: float, *, full_resync: bool) -> Outcome:
+        """*request* is the Node's annotation ``rotate-key``. *full_resync*: more than keys and handshakes may have changed.
+        Raises ``OSError``.
 
         A node can receive before it shakes hands, and it shakes hands with a new key before it publishes it. So whoever sees a handshake
         may send.
@@ -67,12 +68,12 @@ class Mesh:
             self._trust.forget_refusals()
         peers = [peer for peer in self._trust.peers(claims, state.tunnels) if not self._is_exempt(peer)]
         try:
-            if whole:
+            if full_resync:
                 wireguard.ensure_devices(kernel.links())
             devices = wireguard.read()
             problem = self._renew(request, now)
         except ProgramError as error:
-            self._steer(state, {}, whole=whole, with_devices=False)
+            self._steer(state, {}, full_resync=full_resync, with_devices=False)
             # Without the annotation, permissive peers go back to clear packets. Strict ones need it as soon as the devices are back.
             outcome = Outcome(own.signed or None if self._strict else None, now + MAX_PAUSE, str(error))
             return self._report(outcome, peers, {}, {}, now)
@@ -82,8 +83,8 @@ class Mesh:
         keys = self._keyring.keys
         links = {peer.name: model.links(peer, keys, handshakes) for peer in peers}
         used = {name: link for name, its in links.items() if (link := model.link_to_use(its, now, strict=self._strict))}
-        ways = {address: used[peer.name].device for peer in peers if peer.name in used for address in peer.addresses}
-        self._steer(state, ways, whole=whole, with_devices=True)
+        device_by_address = {address: used[peer.name].device for peer in peers if peer.name in used for address in peer.addresses}
+        self._steer(state, device_by_address, full_resync=full_resync, with_devices=True)
         wireguard.configure(devices, keys, self._config.port, ((peer, link) for peer in peers for link in links[peer.name]), now)
         # a renewed certificate is published within the hour, also by a node without peers
         outcome = Outcome(
@@ -112,10 +113,10 @@ class Mesh:
         blocks = self._config.clear_networks
         return not peer.announcement and all(any(ip_address(end) in block for block in blocks) for end in peer.addresses)
 
-    def _steer(self, state: SwitchState, ways: Mapping[str, Device], *, whole: bool, with_devices: bool) -> None:
+    def _steer(self, state: SwitchState, device_by_address: Mapping[str, Device], *, full_resync: bool, with_devices: bool) -> None:
         """The tables come last: after a boot, start-ovs.sh takes them as the sign that clear packets cannot pass."""
-        steering = Steering(state.own, state.ports, ways, self._strict, tuple(map(str, self._config.clear_networks)))
-        if steering == self._steered and not whole:
+        steering = Steering(state.own, state.ports, device_by_address, self._strict, tuple(map(str, self._config.clear_networks)))
+        if steering == self._steered and not full_resync:
             return
         self._steered = None
         if state.userspace:
@@ -132,8 +133,8 @@ class Mesh:
     def _report(
         self, outcome: Outcome, peers: Sequence[Peer], links: Mapping[str, Sequence[Link]], used: Mapping[str, Link], now: float
     ) -> Outcome:
-        """WireGuard tells nobody of a handshake. So one that is awaited is looked for with growing pauses, and one that has come when its
-        session would end.
+        """WireGuard does not report handshakes. So a pending one is checked with growing pauses, and an established one when its session
+        would expire.
         """
         awaited, lost = {}, {}
         for peer in peers:
@@ -144,7 +145,7 @@ class Mesh:
             if not is_up:
                 lost[peer.name] = self._lost.get(peer.name, now)
                 if now - lost[peer.name] >= GRACE:
-                    outcome.unreachable[peer.name] = peer.problem or outcome.problem or _silence(peer)
+                    outcome.unreachable[peer.name] = peer.problem or outcome.problem or _no_handshake_message(peer)
             if newest and newest.is_up(now):
                 pause = max(newest.handshake + SESSION - now, MAX_PAUSE)
             elif newest:
@@ -158,7 +159,7 @@ class Mesh:
         return outcome
 
 
-def _silence(peer: Peer) -> str:
+def _no_handshake_message(peer: Peer) -> str:
     assert peer.announcement
     address, port = peer.announcement.address, peer.announcement.port
     return f"it does not answer a handshake, so it is down, or UDP ports {port}-{port + len(DEVICES) - 1} of {address} are blocked"

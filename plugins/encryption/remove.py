@@ -23,7 +23,7 @@ from ovnloom.sdk.commands import configure_log
 from ovnloom.sdk.kubernetes import NODES, ApiError, Client
 from ovnloom.sdk.names import AWAITED_TABLE, ROTATE_KEY, TUNNEL_MODE, TUNNEL_OVERHEAD, WIREGUARD_KEYS
 
-NOTICE = 3.0  # seconds for the peers to see that this node has no key any more; until then it still decrypts what they send
+PEER_GRACE = 3.0  # seconds for the peers to see that this node has no key any more; until then it still decrypts what they send
 
 
 async def leave(node: str, kubeconfig: str) -> None:
@@ -36,7 +36,7 @@ async def leave(node: str, kubeconfig: str) -> None:
     switch.disconnect_bridges(state, folder)
     async with Client.load(kubeconfig) as client:
         await unmark_node(client, node)
-    await asyncio.sleep(NOTICE)
+    await asyncio.sleep(PEER_GRACE)
     programs.change(*switch.VSCTL, "--if-exists", "del-br", BRIDGE)
     clean_kernel(folder)
     programs.change(*switch.VSCTL, "--no-wait", "remove", switch.DATABASE, ".", "external_ids", AWAITED_TABLE, TUNNEL_OVERHEAD)
@@ -81,7 +81,7 @@ def main() -> None:
         else:
             asyncio.run(leave(os.environ["NODE_NAME"], arguments.kubeconfig))
     except (OSError, ApiError) as error:
-        raise SystemExit(f"what the plugin encryption has left on this node cannot be removed: {error}") from None
+        raise SystemExit(f"cannot clean up the plugin encryption on this node: {error}") from None
 
 
 if __name__ == "__main__":

@@ -100,8 +100,10 @@ def tables(steering: Steering, *, by_bridge: bool) -> str:
     passing = [f"fwd {_NFT_WORDS[version]} to {_NFT_WORDS[version]} daddr device" for version in steering.versions]
     to_devices = [f'ether daddr {_mac(device)} {fwd} "{device.name}"' for device, fwd in product(DEVICES, passing)]
     to_switch = [f'{tunnel} {fwd} "{BRIDGE}"' for fwd in passing]
-    ways = {BRIDGE: to_devices} | {device.name: to_switch for device in DEVICES}
-    return text + _table("netdev", (_chain(f"from-{name}", f'ingress device "{name}"', [*rules, "drop"]) for name, rules in ways.items()))
+    rules_by_device = {BRIDGE: to_devices} | {device.name: to_switch for device in DEVICES}
+    return text + _table(
+        "netdev", (_chain(f"from-{name}", f'ingress device "{name}"', [*rules, "drop"]) for name, rules in rules_by_device.items())
+    )
 
 
 def _chain(name: str, hook: str, rules: Iterable[str]) -> str:

@@ -24,5 +24,5 @@ class EncryptionConfig(Settings):
     def _is_free(cls, first: int) -> int:
         for kind, taken in TUNNEL_PORTS.items():
             if first <= taken < first + len(DEVICES):
-                raise ValueError(f"WireGuard needs {len(DEVICES)} ports from {first} on, and {taken} is that of {kind}; choose another")
+                raise ValueError(f"WireGuard needs {len(DEVICES)} ports from {first} on, and {taken} is used by {kind}; choose another")
         return first

@@ -126,7 +126,7 @@ class Trust:
             announcement = msgspec.json.decode(signed.announcement, type=Announcement)
             signature = base64.b64decode(signed.signature, validate=True)
         except (msgspec.DecodeError, ValueError, RecursionError):
-            raise ValueError("no agent wrote it") from None
+            raise ValueError("it is malformed") from None
         if (announcement.node, announcement.uid) != (claim.node, claim.uid):
             raise ValueError("it was made for another Node")
         _check(announcement)
@@ -141,7 +141,7 @@ class Trust:
             programs.run("openssl", "verify", *only_ours, "-purpose", "sslclient", stdin=signed.certificate)
         except ProgramError as error:
             reason = found[1] if (found := re.search(r"lookup: (.*)", str(error))) else "this node cannot check it"
-            raise ValueError(f"the authority of nodes does not vouch for its certificate ({reason})") from None
+            raise ValueError(f"the nodes' CA cannot verify its certificate ({reason})") from None
         facts = programs.run("openssl", "x509", "-noout", "-subject", "-nameopt", "RFC2253", "-pubkey", stdin=signed.certificate)
         subject, _, public_key = facts.partition("\n")
         with tempfile.TemporaryDirectory() as folder:

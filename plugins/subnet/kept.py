@@ -1,6 +1,6 @@
 """Addresses that stay while their pod is gone: those of StatefulSets' pods and of virtual machines, until the next pod, and reservations.
 
-Who may create Pods can name any owner. So a Namespace keeps only so many.
+Anyone who can create Pods can name any owner. So a Namespace keeps only so many.
 """
 
 from __future__ import annotations
@@ -16,7 +16,7 @@ KEPT = register_limit("Namespace", "its StatefulSets and VirtualMachines", "addr
 
 
 def is_kept(ip: Ip, view: View) -> bool:
-    """Whether the address of *ip* is kept for a pod that does not have it now. It ends when the pod runs on a node and has the lease."""
+    """Whether the address of *ip* is kept for a pod that does not have it now. That ends when the pod runs on a node and has the lease."""
     return _is_waiting(ip, view) and (ip.reserved or _has_room(ip, view))
 
 
@@ -39,7 +39,7 @@ def warn_if_not_kept(ip: Ip, view: View) -> None:
     is_machine = ip.spec.pod_type == "VirtualMachine"
     owner = Key(VIRTUAL_MACHINES.resource, namespace, pod) if is_machine else Key(STATEFULSETS.resource, namespace, pod.rpartition("-")[0])
     message = (
-        f"Namespace {namespace} keeps {KEPT.most:,} addresses for pods that are gone, and no more; the next pod gets another address. "
+        f"Namespace {namespace} has reached its limit of {KEPT.most:,} addresses for pods that are gone, so the next pod gets a new one. "
         "Start the pods or delete their owners, or have the address reserved by an IP object"
     )
     view.warn(message, "AddressNotKept", about=owner)

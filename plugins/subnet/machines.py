@@ -101,20 +101,24 @@ def why_without_ports(pod: Pod, view: View) -> str:
     where = f"runs in pod {pods[0].metadata.name}" if pods else "does not run in this pod"
     return (
         f"metadata.ownerReferences: virtual machine {machine.name} {where}, and no migration to this pod is under way, so the pod does "
-        "not get the machine's addresses; if KubeVirt has not created the pod, remove the owner"
+        "not get the machine's addresses; if KubeVirt has not created the pod, remove its ownerReference"
     )
 
 
 def explain(namespace: str, name: str, view: View) -> Iterator[str]:
     """Where the virtual machine *name* runs, and which addresses it has."""
-    pods = pods_of_machine(namespace, name, view)
-    for verb, pod in zip(("runs in", "is migrating to"), pods, strict=False):
+    pods, instance = pods_of_machine(namespace, name, view), view.get(INSTANCES, name, namespace)
+    for pod in pods:
+        state = (instance.status.migration_state if instance else None) or MigrationState()
+        verb = "is migrating to" if instance and _is_target(pod, instance, state, view) else "runs in"
         yield f"{verb} pod {pod.metadata.name} on node {pod.spec.node_name}; for its network, explain pod/{namespace}/{pod.metadata.name}"
     if not pods:
-        yield "runs in no pod"
+        yield "has no running pod"
     for ip in view.list(IPS):
-        if (ip.spec.namespace, ip.spec.pod_name) == (namespace, name) and (lease := view.lease(ip.metadata.name)):
-            yield f"{'has' if pods else 'keeps'} {lease.text} of Subnet {lease.subnet} and the MAC address {lease.mac} at port {lease.port}"
+        is_its_own = (ip.spec.namespace, ip.spec.pod_name) == (namespace, name) and (ip.reserved or ip.spec.pod_type == "VirtualMachine")
+        if is_its_own and (lease := view.lease(ip.metadata.name)):
+            addresses = f"address {lease.text} and MAC {lease.mac}" if lease.text else f"MAC {lease.mac}"
+            yield f"{'has' if pods else 'keeps'} {addresses} in Subnet {lease.subnet}, on port {lease.port}"
 
 
 def wait_for_kubevirt(pod: Pod, view: View) -> None:
@@ -145,7 +149,7 @@ def require_own_port(pod: Pod, port: str, view: View) -> None:
     if ip.spec.pod_type != "VirtualMachine" or (own and holder == (pod.metadata.namespace, own.name)):
         return
     if view.get(VIRTUAL_MACHINES, ip.spec.pod_name, ip.spec.namespace):
-        raise Invalid(f"port {port} is that of VirtualMachine {'/'.join(holder)}; the pod needs another name", reason="PortNameConflict")
+        raise Invalid(f"port {port} belongs to VirtualMachine {'/'.join(holder)}; rename the pod", reason="PortNameConflict")
 
 
 def with_mac_of_guest(request: AddressRequest, pod: Pod, view: View) -> AddressRequest:

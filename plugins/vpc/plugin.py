@@ -34,9 +34,7 @@ from ovnloom.sdk import (
     key_of,
 )
 
-UNMANAGED = (
-    f"ovnloom neither makes nor configures the router of a Vpc with the label {model.UNMANAGED_ROUTER_LABEL}; remove the label if it should"
-)
+UNMANAGED = f"the label {model.UNMANAGED_ROUTER_LABEL} leaves it to another program; remove the label to let ovnloom manage it"
 
 
 class VpcPlugin(Plugin):
@@ -112,10 +110,10 @@ class VpcPlugin(Plugin):
         is_default = name == self.cluster.router
         external_subnets = [subnet for subnet in external.subnet_names(obj, self.cluster, view) if _has_port(name, subnet, view)]
         problems = [] if has_errors else [*model.deletion_blockers(obj, view), *self._ineffective_fields(obj, view)]
-        problems += [] if has_errors or self._problems(obj) else external.missing_addresses(obj, self.cluster, view)
+        problems += [] if has_errors or obj.is_unmanaged or self._problems(obj) else external.missing_addresses(obj, self.cluster, view)
         has_router = bool(view.row_uuid(RowKey("Logical_Router", name)))
         if obj.is_unmanaged and not has_router:
-            problems.append(f"no program has made the router {name}, and {UNMANAGED}")
+            problems.append(f"the logical router {name} does not exist: {UNMANAGED}")
         return {
             "standby": has_router,
             "default": is_default,
@@ -138,7 +136,7 @@ class VpcPlugin(Plugin):
         if isinstance(obj, Vpc):
             yield from self._ineffective_fields(obj, view)
             if obj.is_unmanaged:
-                yield f"another program must make the router {obj.metadata.name}, because {UNMANAGED}"
+                yield f"ovnloom neither creates nor configures the logical router {obj.metadata.name}: {UNMANAGED}"
 
     @hookimpl
     def validate_change(self, obj: Object, old: Object | None, view: View) -> Iterable[str]:

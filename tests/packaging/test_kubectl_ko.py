@@ -380,7 +380,7 @@ SOUND = {
         ({"cni": "05-cilium.conflist 10-kube-ovn.conflist", "cilium": "05-cilium.conflist"}, "05-cilium.conflist comes before"),
         (
             {"cni": "05-cilium.conflist", "kube-ovn": "05-cilium.conflist", "cilium": "05-cilium.conflist", "datapath": "netdev\n"},
-            "a pod that it isolates fails its HTTP and TCP probes",
+            "pods isolated by an ingress policy fail HTTP and TCP probes",
         ),
         ({"probing": "0\n"}, "tcp_mtu_probing is 0"),
         ({"recycle": "1\n"}, "Error: net.ipv4.tcp_tw_recycle is 1"),

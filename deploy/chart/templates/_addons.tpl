@@ -29,8 +29,8 @@
 {{/* Whether Cilium is installed, or its file would come before ours. */}}
 {{- define "ovnloom.mayChainCilium" -}}
 {{- if not .Values.cni_conf.NON_PRIMARY_CNI -}}
-{{- $isSecond := gt (.Values.cni_conf.CNI_CONFIG_PRIORITY | default "01" | toString) "04" -}}
-{{- if or $isSecond (lookup "apps/v1" "DaemonSet" "kube-system" "cilium") (lookup "apps/v1" "DaemonSet" "cilium" "cilium") }}true{{ end -}}
+{{- $sortsAfterCilium := gt (.Values.cni_conf.CNI_CONFIG_PRIORITY | default "01" | toString) "04" -}}
+{{- if or $sortsAfterCilium (lookup "apps/v1" "DaemonSet" "kube-system" "cilium") (lookup "apps/v1" "DaemonSet" "cilium" "cilium") }}true{{ end -}}
 {{- end -}}
 {{- end }}
 

@@ -1,5 +1,5 @@
 {{- /* After `helm uninstall`: a pod on each node takes off what the product left there (cleanup-node.py); the Job waits for all of
-them, and when it has ended Helm removes them. `helm uninstall --no-hooks` leaves the nodes as they are.
+them, and when it has ended Helm deletes these hooks. `helm uninstall --no-hooks` leaves the nodes as they are.
 
 Who renders without a cluster gets them only on demand: `helm template | kubectl apply -f -` knows no hooks, and would clean nodes at once. */}}
 {{- if or (eq (toString .Values.cleanup.enabled) "always") (and .Values.cleanup.enabled (lookup "v1" "Node" "" "").items) }}
@@ -47,7 +47,7 @@ metadata:
 rules:
   - apiGroups: [""]
     resources: [nodes]
-    verbs: [list, patch]  # their label would go on saying that they encrypt
+    verbs: [list, patch]  # to remove the label and annotations of encryption
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRoleBinding

@@ -33,7 +33,7 @@ FILES = {
     "log-ovn": r"(ovn-controller|ovn-northd|ovsdb-server-(nb|sb|nodes))\.log(\.1)?",
     "log-openvswitch": r"(ovs-vswitchd|ovsdb-server)\.log(\.1)?",
     "run-openvswitch": PROGRAM + r"|db\.sock|br-(int|phy|wg)\.(mgmt|snoop)|kube-ovn-daemon\.sock",
-    "run-openvswitch/pod-ports": r".*\.json",
+    "run-openvswitch/pod-ports": r".*\.(json|new)",
     "run-openvswitch/pod-networks": r".*\.(json|new)",
     "run-ovn": PROGRAM + r"|ovn[ns]b_db\.sock|node(-ca)?\.crt(\.new)?",
     "run-central": r".*",
@@ -181,8 +181,9 @@ def main() -> None:
     remove_files("cni-bin")
     wait_for_daemons()
     run(sys.executable, "-m", "ovnloom.agent.uplink.give_back", str(HOST / "run-openvswitch/uplinks"))  # NICs of physical networks
-    if (HOST / "run-openvswitch/encryption").exists():
-        run(sys.executable, "-m", "ovnloom.plugins.encryption.remove", "--stopped", str(HOST / "run-openvswitch"))
+    remove_encryption = (sys.executable, "-m", "ovnloom.plugins.encryption.remove", "--stopped", str(HOST / "run-openvswitch"))
+    if (HOST / "run-openvswitch/encryption").exists() and not run(*remove_encryption):
+        sys.exit("encryption's rules may still drop tunnel packets; the kubelet runs this again")
     shared = clean_switch()
     if run("nft", "list", "table", *TABLE):
         run("nft", "delete", "table", *TABLE)

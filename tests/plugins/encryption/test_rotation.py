@@ -89,5 +89,5 @@ def test_the_largest_packet_of_a_pod_fits_the_nic(address: str, tunnel: str, hea
 
 
 def test_the_ports_of_tunnels_are_refused() -> None:
-    with pytest.raises(ValueError, match="6081 is that of geneve"):
+    with pytest.raises(ValueError, match="6081 is used by geneve"):
         EncryptionConfig(port=6079)

@@ -61,10 +61,10 @@ def test_a_node_cannot_speak_for_another(home: Path) -> None:
 def test_what_is_forged_or_copied_is_refused_with_the_reason(home: Path) -> None:
     good = claim(home / "a", announcement("a"))
     forged = {
-        "does not vouch for its certificate": claim(home / "stranger", announcement("a")),
+        "cannot verify its certificate": claim(home / "stranger", announcement("a")),
         "its signature is wrong": good._replace(signed=good.signed.replace(KEY, OTHER_KEY)),
         "it was made for another Node": good._replace(uid="of a Node that was made again"),
-        "no agent wrote it": good._replace(signed="[" * 5000),
+        "it is malformed": good._replace(signed="[" * 5000),
         "it has no certificate": good._replace(signed=json.dumps(json.loads(good.signed) | {"certificate": "-help"})),
         "it is too long": good._replace(signed=good.signed + " " * trust.LONGEST),
         "it has published no key": good._replace(signed=""),

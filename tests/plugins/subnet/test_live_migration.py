@@ -387,8 +387,10 @@ def test_explain_names_the_pods_and_addresses_of_a_machine(cluster: FakeCluster,
     runs, migrates, has = cluster.ask("explain", VIRTUAL_MACHINES, "db", "lab")
     assert runs == f"runs in pod {source} on node n1; for its network, explain pod/lab/{source}"
     assert migrates.startswith(f"is migrating to pod {db.target['metadata']['name']} on node n2")
-    assert has == f"has {address} of Subnet ovn-default and the MAC address {mac} at port {PORT}"
+    assert has == f"has address {address} and MAC {mac} in Subnet ovn-default, on port {PORT}"
     assert cluster.ask("explain", INSTANCES, "db", "lab") == [runs, migrates, has]
     cluster.delete(PODS, db.target["metadata"]["name"], "lab")
     db.stop()
-    assert cluster.ask("explain", VIRTUAL_MACHINES, "db", "lab") == ["runs in no pod", has.replace("has", "keeps", 1)]
+    assert cluster.ask("explain", VIRTUAL_MACHINES, "db", "lab") == ["has no running pod", has.replace("has", "keeps", 1)]
+    cluster.apply(kubevirt.machine("web", "lab"), pod("web", "lab"))
+    assert cluster.ask("explain", VIRTUAL_MACHINES, "web", "lab") == ["has no running pod"]

@@ -14,9 +14,9 @@ def test_its_author_is_told_while_the_router_is_missing() -> None:
     cluster, vpc = cluster_with(), manifest("Vpc", "neutron-1")
     vpc["metadata"]["labels"] = {UNMANAGED_ROUTER_LABEL: "true"}
     [warning] = cluster.review(vpc).warnings
-    assert "another program must make the router neutron-1" in warning
+    assert "neither creates nor configures the logical router neutron-1" in warning
     cluster.apply(vpc)
-    assert message(cluster, "neutron-1").startswith("no program has made the router neutron-1")
+    assert message(cluster, "neutron-1").startswith("the logical router neutron-1 does not exist")
 
     cluster.external_write(Insert("Logical_Router", ROUTER, {"name": "neutron-1"}))
     cluster.settle()
@@ -24,4 +24,4 @@ def test_its_author_is_told_while_the_router_is_missing() -> None:
 
     cluster.external_write(Delete("Logical_Router", ROUTER))
     cluster.settle()
-    assert not status(cluster, "neutron-1")["standby"] and "no program has made" in message(cluster, "neutron-1")
+    assert not status(cluster, "neutron-1")["standby"] and "does not exist" in message(cluster, "neutron-1")
