@@ -90,7 +90,7 @@ def test_a_namespace_keeps_only_so_many(world: FakeCluster) -> None:
     assert kept_after(world, *map(member, (7, 777, 59_999, 8)), launcher("db")) == ["web-59999.team", "web-7.team", "web-777.team"]
     told = {(failure.key.resource, failure.key.name, failure.reason) for failure in world.failures}
     assert told == {("statefulsets.apps", "web", "AddressNotKept"), ("virtualmachines.kubevirt.io", "db", "AddressNotKept")}
-    assert "Namespace team keeps 3 addresses for pods that are gone, and no more" in world.failures[0].message
+    assert "Namespace team has reached its limit of 3 addresses for pods that are gone" in world.failures[0].message
     again = world.restarted()
     assert not again.failures and again.database.transactions == world.database.transactions
     again.apply(member(7))  # it takes its address up, so there is room for another
