@@ -207,7 +207,7 @@ async def test_the_hook_takes_the_marks_of_encryption_off_the_nodes(apiserver: A
     apiserver.request("POST", "/api/v1/nodes", {"metadata": {"name": "encrypted", **marks}})
     async with Client.load(str(apiserver.kubeconfig)) as client:
         await script("await-cleanup").unmark_all_nodes(client)
-    left = apiserver.request("GET", "/api/v1/nodes/encrypted")["metadata"]
+    left = json.loads(apiserver.request("GET", "/api/v1/nodes/encrypted"))["metadata"]
     apiserver.request("DELETE", "/api/v1/nodes/encrypted")
     assert (left["labels"], left.get("annotations")) == ({"zone": "a"}, None)
     manifests = render(cleanup={"enabled": "always"}, config={"morePlugins": {"encryption": {}}})

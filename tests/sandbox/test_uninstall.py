@@ -17,7 +17,12 @@ from tests.sandbox.test_life import finish, loom, plan, pytestmark
 
 __all__ = ["plan", "pytestmark"]
 
-VLAN = '{"apiVersion": "kubeovn.io/v1", "kind": "Vlan", "metadata": {"name": "office"}, "spec": {"id": 10, "provider": "net1"}}'
+# A ProviderNetwork has a finalizer while a Vlan is in it.
+NETWORK = """---
+{apiVersion: kubeovn.io/v1, kind: ProviderNetwork, metadata: {name: net1}, spec: {defaultInterface: eth2, excludeNodes: [node1]}}
+---
+{apiVersion: kubeovn.io/v1, kind: Vlan, metadata: {name: office}, spec: {id: 10, provider: net1}}
+"""
 
 
 @pytest.fixture
@@ -67,8 +72,8 @@ def test_it_goes_and_comes_again(bed: Plan) -> None:
     install.wait_pods(bed)
     install.check_pods(bed)
 
-    kubectl(bed, "apply", "-f", "-", stdin=VLAN)
-    until(lambda: kubectl(bed, "get", "vlan", "office", "-o", "jsonpath={.metadata.finalizers}"), "the Vlan's finalizer", 30)
+    kubectl(bed, "apply", "-f", "-", stdin=NETWORK)
+    until(lambda: kubectl(bed, "get", "provider-network", "net1", "-o", "jsonpath={.metadata.finalizers}"), "a finalizer", 30)
     shell(uninstall)
     shell(everything)
     assert "kubeovn" not in kubectl(bed, "get", "crds", "-o", "name")
