@@ -11,6 +11,7 @@ import pytest
 
 from ovnloom.sdk.names import MACHINE_PODS
 from tests.e2e.cluster import Cluster, Json, pod_spec
+from tests.e2e.test_explain import explain
 from tests.functional.kubevirt import crds
 from tests.plugins.subnet import kubevirt
 
@@ -50,6 +51,8 @@ def test_a_migration_moves_the_port_and_no_other_pod_gets_it(cluster: Cluster, k
     [target] = cluster.run_pods(namespace, launcher("target", there, job))
     assert (target.addresses, target.mac) == (source.addresses, source.mac)
     assert bound() == ({f"requested-chassis={here},{there}", "activation-strategy=rarp"}, f"{source.uid},{target.uid}")
+    facts = [fact["message"] for fact in explain(cluster, f"vmi/{namespace}/vm")["facts"]]
+    assert [fact.partition(" on node")[0] for fact in facts[:2]] == ["runs in pod source", "is migrating to pod target"]
 
     status = kubevirt.handed_over(job, launcher("source", here), launcher("target", there))
     status["migrationState"]["completed"] = True
