@@ -12,7 +12,6 @@ import asyncio
 import json
 import os
 import shutil
-from http import HTTPStatus
 from pathlib import Path
 
 from ovnloom.plugins.encryption import kernel, programs, switch
@@ -55,7 +54,7 @@ async def unmark_all_nodes(client: Client) -> None:
         try:
             await unmark_node(client, node["metadata"]["name"])
         except ApiError as error:
-            if error.status != HTTPStatus.NOT_FOUND:
+            if not error.not_found:
                 raise
 
 

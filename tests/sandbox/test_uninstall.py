@@ -60,9 +60,8 @@ def test_it_goes_and_comes_again(bed: Plan) -> None:
     before = ledger(bed)
     assert "uninstalled" in shell(uninstall)
     assert [links(bed, node) for node in bed.nodes] == [{"lo", "eth0", "eth1", "eth2"}]
-    kinds = "daemonset,deployment,job,service,configmap,secret,serviceaccount,role,rolebinding"
-    left = kubectl(bed, "-n", install.NAMESPACE, "get", kinds, "-o", "name").split()
-    assert not [name for name in left if "ovn" in name]
+    kinds = "pod,daemonset,deployment,job,service,configmap,secret,serviceaccount,role,rolebinding"
+    until(lambda: "ovn" not in kubectl(bed, "-n", install.NAMESPACE, "get", kinds, "-o", "name"), "the end of all objects", 30)
 
     install.helm(bed)
     install.wait_nodes(bed)

@@ -26,7 +26,7 @@ rules:
     verbs: [get]
   - apiGroups: [""]
     resources: [pods]
-    verbs: [list]  # a node that is dead takes no pod, and is not waited for
+    verbs: [list, delete]  # to see which nodes are dead, and to delete pods of plugins that cannot end without the CNI plugin
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: RoleBinding

@@ -1,7 +1,8 @@
 #!/opt/ovnloom/bin/python
 """Waits until the clean-up has ended on every node: until all pods of the DaemonSet NAMESPACE/NAME are Ready. Prints who is missing.
 
-A node whose kubelet does not take its pod within a minute is dead. It is named, and nobody waits for it.
+A node whose kubelet does not take its pod within a minute is dead. It is named, and nobody waits for it. Then the terminating pods of
+plugins are deleted by force: without the CNI plugin, their kubelets cannot finish them.
 
 Usage: await-cleanup.py NAMESPACE NAME [--encryption]. The option then removes that plugin's label and annotations from all Nodes."""
 
@@ -15,6 +16,7 @@ import msgspec
 
 from ovnloom.core.errors import ConfigError
 from ovnloom.core.kube.client import ApiError, Client
+from ovnloom.core.kube.resource import Metadata
 from ovnloom.plugins.encryption.remove import unmark_all_nodes
 
 INTERVAL = 1.0  # seconds; a hook that runs once needs no watch
@@ -40,6 +42,7 @@ class PodStatus(msgspec.Struct, rename="camel"):
 
 
 class Pod(msgspec.Struct):
+    metadata: Metadata = msgspec.field(default_factory=Metadata)
     spec: PodSpec = msgspec.field(default_factory=PodSpec)
     status: PodStatus = msgspec.field(default_factory=PodStatus)
 
@@ -76,9 +79,24 @@ async def ready(client: Client, namespace: str, name: str) -> None:
         await asyncio.sleep(INTERVAL)
 
 
+async def delete_terminating_pods(client: Client, namespace: str) -> None:
+    """Those of plugins. Raises ``ApiError``."""
+    path = f"/api/v1/namespaces/{namespace}/pods"
+    answer = await client.request("GET", path, params={"labelSelector": "ovnloom.io/plugin"})
+    for pod in msgspec.json.decode(answer, type=Pods).items:
+        if pod.metadata.deletion_timestamp:
+            print(f"deleting pod {pod.metadata.name}", flush=True)
+            try:
+                await client.request("DELETE", f"{path}/{pod.metadata.name}", params={"gracePeriodSeconds": "0"})
+            except ApiError as error:
+                if not error.not_found:
+                    raise
+
+
 async def main(namespace: str, name: str, *, with_encryption: bool) -> None:
     async with Client.load() as client:
         await ready(client, namespace, name)
+        await delete_terminating_pods(client, namespace)
         if with_encryption:  # not earlier: an agent that still runs would mark its Node again
             await unmark_all_nodes(client)
 

@@ -33,6 +33,7 @@ FILES = {
     "log-ovn": r"(ovn-controller|ovn-northd|ovsdb-server-(nb|sb|nodes))\.log(\.1)?",
     "log-openvswitch": r"(ovs-vswitchd|ovsdb-server)\.log(\.1)?",
     "run-openvswitch": PROGRAM + r"|db\.sock|br-(int|phy|wg)\.(mgmt|snoop)|kube-ovn-daemon\.sock",
+    "run-openvswitch/pinger": r"(health|switch)\.sock",
     "run-openvswitch/pod-ports": r".*\.(json|new)",
     "run-openvswitch/pod-networks": r".*\.(json|new)",
     "run-ovn": PROGRAM + r"|ovn[ns]b_db\.sock|node(-ca)?\.crt(\.new)?",
@@ -190,7 +191,7 @@ def main() -> None:
     leave_firewalls()
     for folder in ("ovn", "run-ovn", "run-central", "log-ovn") if shared else (*INSIDE, "log-ovn", "log-openvswitch"):
         remove_files(folder)
-    for folder in ("ovn/ic", "run-openvswitch/pod-ports", "run-openvswitch/pod-networks"):
+    for folder in ("ovn/ic", *(f"run-openvswitch/{name}" for name in ("pinger", "pod-ports", "pod-networks"))):
         remove_files(folder)
     print("clean", flush=True)
 
