@@ -137,8 +137,11 @@ def test_a_flow_that_was_taken_away_is_found(scene: Scene) -> None:
     [switch] = [
         pod["metadata"]["name"] for pod in scene.cluster.all("pod", SYSTEM, "-l", "app=ovs", "--field-selector=spec.nodeName=node1")
     ]
-    scene.cluster.kubectl("-n", SYSTEM, "exec", switch, "--", "ovs-ofctl", "del-flows", "br-int", f"cookie=0x{flow}/-1")
-    code, text = scene.ask(*question)
+    for _ in range(3):  # ovn-controller may write the flow again, because of another test's change
+        scene.cluster.kubectl("-n", SYSTEM, "exec", switch, "--", "ovs-ofctl", "del-flows", "br-int", f"cookie=0x{flow}/-1")
+        code, text = scene.ask(*question)
+        if code:
+            break
     assert code == 1, text
     assert "desired: dropped" in text
     assert f"flows on node1: allowed, reaches beside.{NAMESPACE}   <- DISAGREES" in text
