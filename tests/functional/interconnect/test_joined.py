@@ -35,12 +35,12 @@ async def test_from_joining_to_leaving() -> None:
         for zone, numbers in ((east, (1, 2, 3) if FULL else (1,)), (west, (4,))):
             for number in numbers:
                 zone.add_node(number)
+            zone.make(ACCOUNTS, {"metadata": {"name": "ovn-ic-controller"}})
         await stack.enter_async_context(west.controllers())
         async with east.controllers():
             before = east.ovn.nbctl("show"), east.ovn.nbctl("lr-policy-list", "ovn-cluster")
             east.configure(server, gw_nodes="n1")
             await until(lambda: east.told("the Secret ovn-ic-tls"))
-            east.make(ACCOUNTS, {"metadata": {"name": "ovn-ic-controller"}})
             east.make(SECRETS, server.secret("east"))
             await until(lambda: "east" in server.sbctl("show"))
 
