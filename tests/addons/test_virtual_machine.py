@@ -304,7 +304,6 @@ def client(cluster: Cluster) -> Iterator[Pod]:
         stack.callback(cluster.delete, "crd", *names)
         stack.callback(cluster.delete, "subnet", SUBNET)
         cluster.create(subnet, *definitions)
-        cluster.wait("condition=Established", *(f"crd/{name}" for name in names))
         yield stack.enter_context(neighbours(cluster)).a
 
 

@@ -40,6 +40,13 @@ class Api:
     def __init__(self, plan: Plan) -> None:
         self._plan, self._local = plan, threading.local()
         self._resources: dict[str, Resource] = {}
+        self.created: list[str] = []  # the paths of the objects that ``create`` made, the oldest first
+
+    def create(self, obj: Json) -> None:
+        meta = obj["metadata"]
+        path = self.resource(f"{obj['apiVersion']} {obj['kind']}").path(meta.get("namespace", ""))
+        created = self.request("POST", path, obj, fieldValidation="Strict")
+        self.created.append(f"{path}/{created['metadata']['name']}")
 
     def request(self, verb: str, path: str, body: object = None, accept: str = "application/json", **query: str) -> Json:
         path += f"?{urlencode(query)}" if query else ""
@@ -81,6 +88,10 @@ class Api:
         if name not in self._resources:
             raise CommandFailed(["GET", "/apis"], HTTPStatus.NOT_FOUND, f"the server has no resource type {name!r}")
         return self._resources[name]
+
+    def serves(self, crd_name: str) -> bool:
+        """Whether the kind of that CRD can be found. That is so a little after the CRD is ``Established``."""
+        return any(word == crd_name for word, *_ in self._discover())
 
     def _discover(self) -> Iterator[tuple[str, bool, Resource]]:
         """Each name, whether it is a short one, and what it names. The preferred groups and versions come first."""

@@ -7,7 +7,7 @@ import ipaddress
 import subprocess
 import sys
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from dataclasses import dataclass
 from functools import partial
 from http import HTTPStatus
@@ -71,9 +71,13 @@ class Cluster:
         return api_of(self.plan)
 
     def create(self, *objects: Json) -> None:
+        """The kind of a CRD can be used when this returns."""
         for obj in objects:
-            resource = self.api.resource(f"{obj['apiVersion']} {obj['kind']}")
-            self.api.request("POST", resource.path(obj["metadata"].get("namespace", "")), obj, fieldValidation="Strict")
+            self.api.create(obj)
+            if obj["kind"] == "CustomResourceDefinition":
+                name = obj["metadata"]["name"]
+                self.wait("condition=Established", f"crd/{name}")
+                self.eventually(partial(self.api.serves, name), f"the kind of CRD {name}")
 
     def get(self, kind: str, name: str, namespace: str = "") -> Json:
         return self.api.request("GET", self.api.resource(kind).path(namespace, name))
@@ -91,7 +95,9 @@ class Cluster:
         """Those that are there; the name ``--all`` stands for all."""
         if names == ("--all",):
             names = tuple(obj["metadata"]["name"] for obj in self.all(kinds, namespace))
-        paths = [self.api.resource(kind).path(namespace, name) for kind in kinds.split(",") for name in names]
+        self.delete_paths([self.api.resource(kind).path(namespace, name) for kind in kinds.split(",") for name in names], wait=wait)
+
+    def delete_paths(self, paths: Iterable[str], *, wait: bool = True) -> None:
         uids = {path: obj["metadata"]["uid"] for path in paths if (obj := self.api.find(path))}
         for path in uids:
             try:
@@ -101,6 +107,17 @@ class Cluster:
                     raise
         for path, uid in uids.items() if wait else ():
             self.eventually(partial(self._is_gone, path, uid), f"the end of {path}", 2 * PATIENCE)
+
+    def delete_leftovers(self, paths: Sequence[str]) -> None:
+        """The webhook refuses to delete what is in use, so all are tried until none is left."""
+
+        def none_left() -> bool:
+            for path in reversed(paths):
+                with suppress(CommandFailed):
+                    self.delete_paths([path], wait=False)
+            return not any(map(self.api.find, paths))
+
+        self.eventually(none_left, "the end of what a failed test created")
 
     def _is_gone(self, path: str, uid: str) -> bool:
         obj = self.api.find(path)

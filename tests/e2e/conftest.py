@@ -80,6 +80,18 @@ def cluster() -> Cluster:
     return found
 
 
+@pytest.fixture(scope="module", autouse=True)
+def no_leftovers(request: pytest.FixtureRequest) -> Iterator[None]:
+    """After a failure, deletes what the file's tests and fixtures created: its names would be taken at the second attempt."""
+    failures = request.session.testsfailed
+    yield
+    if bed := running_bed():
+        cluster = Cluster(bed)
+        paths, cluster.api.created = cluster.api.created, []
+        if request.session.testsfailed > failures:
+            cluster.delete_leftovers(paths)
+
+
 @pytest.fixture
 def namespace(cluster: Cluster, request: pytest.FixtureRequest) -> Iterator[str]:
     """A namespace of the test's own; nobody waits for its end."""

@@ -7,7 +7,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from dataclasses import dataclass
 
-from tests.e2e.cluster import TOOLS, Cluster, Json, Pod, namespace_spec, ping, pod_spec, subnet_spec
+from tests.e2e.cluster import TOOLS, Cluster, Json, Pod, crd_spec, namespace_spec, ping, pod_spec, subnet_spec
 
 NAMESPACE = "e2e-interfaces"
 INTERFACES = {"net1": ("blue", "10.221.1.0/24", "fd00:221:1::/112"), "net2": ("green", "10.221.2.0/24", "fd00:221:2::/112")}
@@ -22,20 +22,7 @@ def network_config(network: str) -> Json:
 @contextmanager
 def _networks(cluster: Cluster) -> Iterator[None]:
     """The kind that Multus brings, a network of it for each further interface, and their Subnets."""
-    spec = {"type": "object", "properties": {"spec": {"type": "object", "properties": {"config": {"type": "string"}}}}}
-    version = {"name": "v1", "served": True, "storage": True, "schema": {"openAPIV3Schema": spec}}
-    names = {"plural": PLURAL, "singular": "network-attachment-definition", "kind": KIND}
-    crd = {"group": GROUP, "scope": "Namespaced", "names": names, "versions": [version]}
-    cluster.create(
-        {
-            "apiVersion": "apiextensions.k8s.io/v1",
-            "kind": "CustomResourceDefinition",
-            "metadata": {"name": f"{PLURAL}.{GROUP}"},
-            "spec": crd,
-        },
-        namespace_spec(NAMESPACE),
-    )
-    cluster.wait("condition=Established", f"crd/{PLURAL}.{GROUP}")
+    cluster.create(crd_spec(GROUP, "v1", KIND, PLURAL, "Namespaced"), namespace_spec(NAMESPACE))
     for network, *blocks in INTERFACES.values():
         metadata = {"name": network, "namespace": NAMESPACE}
         definition = {
@@ -49,7 +36,7 @@ def _networks(cluster: Cluster) -> Iterator[None]:
     yield
     cluster.delete("namespace", NAMESPACE)
     cluster.delete("subnet", *(f"e2e-{network}" for network, *_ in INTERFACES.values()))
-    cluster.delete("crd", f"{PLURAL}.{GROUP}", wait=False)
+    cluster.delete("crd", f"{PLURAL}.{GROUP}")
 
 
 def plug(cluster: Cluster, pod: Pod, interface: str, network: str) -> None:

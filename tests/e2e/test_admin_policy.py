@@ -23,7 +23,6 @@ def web(cluster: Cluster) -> Iterator[None]:
 @pytest.fixture
 def served(cluster: Cluster) -> Iterator[None]:
     cluster.create(crd_spec(GROUP, "v1alpha1", KIND, PLURAL, "Cluster"))
-    cluster.wait("condition=Established", f"crd/{PLURAL}.{GROUP}")
     yield
     cluster.delete("crd", f"{PLURAL}.{GROUP}")
 

@@ -176,7 +176,7 @@ def test_a_pod_sends_by_another_one(cluster: Cluster, pod: Pod) -> None:
     notes, wait = {"ovn.kubernetes.io/port_security": "false"}, ("sleep", "infinity")
     [router] = cluster.run_pods(NAMESPACE, pod_spec(NAMESPACE, "router", node="node2", image=TOOLS, command=wait, notes=notes))
     hearing = Stream(cluster.kubectl_argv("-n", NAMESPACE, "exec", "-i", router.name, "--", "python3", "-c", HEAR, FAR[first]))
-    assert hearing.first_line() == "ready\n"
+    assert hearing.next_line() == "ready\n"
     notes = {"ovn.kubernetes.io/north_gateway": router.addresses[first]}
     command = ("sh", "-c", f"while sleep 0.2; do ping -n -c 1 -W 1 {FAR[first]}; done")
     [sender] = cluster.run_pods(NAMESPACE, pod_spec(NAMESPACE, "sender", node="node1", image=TOOLS, command=command, notes=notes))
@@ -206,10 +206,10 @@ def test_all_gateways_have_their_share_and_may_change_while_a_pod_talks(
     change(cluster, gatewayType="centralized", gatewayNode="node1")
     expect(cluster, pod, both[0])
     stream = asking(cluster, pod)
-    first = stream.first_line()
+    stream.wait_for(f" {both[0]}\n")
     change(cluster, gatewayType="centralized", gatewayNode="node2")
-    expect(cluster, pod, both[1])
-    longest, addresses = gap(first + stream.end())
+    stream.wait_for(f" {both[1]}\n")
+    longest, addresses = gap(stream.end())
     record("change of the gateway, s", longest)
     assert addresses == both and longest < LIMIT
 
@@ -225,16 +225,17 @@ def test_when_a_gateway_dies_the_next_one_serves(cluster: Cluster, pod: Pod, rec
     for each in cluster.families:
         expect(cluster, pod, cluster.node_address(dying, each))
     receiving = Stream(cluster.outside_argv(sys.executable, "-c", RECEIVE, str(WEB)))
-    assert receiving.first_line() == "ready\n"
+    assert receiving.next_line() == "ready\n"
     words = ("-n", NAMESPACE, "exec", "-i", pod.name, "--", "python3", "-c", SEND, outside(family), str(WEB))
     sending = Stream(cluster.kubectl_argv(*words))
-    first = receiving.first_line()
+    receiving.wait_for("\n")
     run(["runc", "pause", cluster.plan.space(dying)]) if death == "frozen" else power_off(cluster.plan, dying)
     try:
         cluster.eventually(partial(_answered, cluster, pod, cluster.node_address(next_one, family)), "another gateway")
+        receiving.wait_for(f" {cluster.node_address(next_one, family)}\n")
     finally:
         sending.end()
-        longest, addresses = gap(first + receiving.end())
+        longest, addresses = gap(receiving.end())
         run(["runc", "resume", cluster.plan.space(dying)]) if death == "frozen" else power_on(cluster.plan, dying)
     record(f"{death} gateway, s", longest)
     assert addresses == [cluster.node_address(node, family) for node in (dying, next_one)] and longest < LIMIT

@@ -23,7 +23,6 @@ MAC = "02:00:00:e2:e0:01"
 def kinds(cluster: Cluster) -> Iterator[None]:
     names = [f"{plural}.kubevirt.io" for plural in KINDS.values()]
     cluster.create(*(crd for kind, crd in crds.definitions().items() if kind in KINDS))
-    cluster.wait("condition=Established", *(f"crd/{name}" for name in names))
     yield
     cluster.delete("crd", *names)
 

@@ -15,7 +15,6 @@ def test_a_service_without_a_class_is_left_to_metallb(cluster: Cluster, namespac
     metadata = {"name": "web", "namespace": namespace, "annotations": {EXTERNAL_SUBNET: "nowhere"}}
     cluster.create(crd_spec("metallb.io", "v1beta1", "IPAddressPool", "ipaddresspools", "Namespaced"))
     try:
-        cluster.wait("condition=Established", f"crd/{CRD}")
         cluster.create(
             {"apiVersion": "metallb.io/v1beta1", "kind": "IPAddressPool", "metadata": {"name": "office", "namespace": namespace}},
             {"apiVersion": "v1", "kind": "Service", "metadata": metadata, "spec": {"type": "LoadBalancer", "ports": [{"port": 80}]}},

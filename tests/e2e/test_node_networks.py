@@ -56,7 +56,7 @@ def ways(cluster: Cluster, sender: Pod, receiver: Pod) -> set[str]:
     [agent] = cluster.all("pod", SYSTEM, "-l", "app=kube-ovn-cni", f"--field-selector=spec.nodeName={sender.node}")
     words = ("sh", "-c", "tcpdump -Z root -lnni any -Q out udp port 6081 2>&1 & read end; sleep 1; kill $!; wait")
     capture = Stream(cluster.kubectl_argv("-n", SYSTEM, "exec", "-i", agent["metadata"]["name"], "-c", "cni-server", "--", *words))
-    while (line := capture.first_line()) and "listening" not in line:
+    while (line := capture.next_line()) and "listening" not in line:
         pass
     cluster.inside(sender, *ping(receiver.addresses["4"]))
     inside = f"{sender.addresses['4']} > {receiver.addresses['4']}: ICMP echo request"

@@ -190,7 +190,6 @@ def pods(cluster: Cluster) -> Iterator[Pods]:
     with ExitStack() as cleanup:
         site = Site(cluster, cleanup)
         site.create(crd_spec(GROUP, "v1", KIND, PLURAL, "Namespaced"), custom("ProviderNetwork", NETWORK, defaultInterface="eth2"))
-        cluster.wait("condition=Established", f"crd/{PLURAL}.{GROUP}")
         for name, host in ((OFFICE, OFFICE_HOST), (SHOP, SHOP_HOST)):
             site.create(custom("Vlan", name, id=VLANS[host], provider=NETWORK), site.subnet(name, host, namespaces=[NAMESPACE]))
         site.create(namespace_spec(NAMESPACE))
@@ -270,7 +269,7 @@ def test_a_mirror(site: Site) -> None:
     site.reaches(OFFICE_HOST, watched)
     tcpdump = ("timeout", "4", "tcpdump", "-Z", "root", "--immediate-mode", "-ltnni", "mirror0", "icmp or (vlan and icmp)")
     capture = Stream(["runc", "exec", site.cluster.plan.space(watched.node), *tcpdump])
-    while "listening" not in (line := capture.first_line()):
+    while "listening" not in (line := capture.next_line()):
         assert line, "tcpdump has ended"
     site.run(OFFICE_HOST, "ping", "-c", "2", "-i", "0.2", watched.addresses["4"])
     assert re.findall(r"echo (\w+)", capture.end()) == ["request", "reply"] * 2
@@ -356,7 +355,7 @@ def test_a_pod_sends_to_the_wire_only_as_itself(site: Site, pods: Pods) -> None:
     ends = json.dumps({"me": {"mac": sender.mac, **sender.addresses}, "you": host, "other": {"mac": pods.desk.mac, **pods.desk.addresses}})
     site.reaches(sender, OFFICE_HOST)
     watch = Stream(datacentre.on_host(site.cluster.plan, OFFICE_HOST, "timeout", "30", "python3", "-c", FRAMES, "watch", ends))
-    assert watch.first_line() == "watching\n"
+    assert watch.next_line() == "watching\n"
     site.run(sender, "python3", "-c", FRAMES, "send", ends)
     assert json.loads(watch.end()) == ["honest"]
 
@@ -566,7 +565,7 @@ def test_a_connection_to_the_api_server_survives_takeover_and_return(site: Site)
 
     def ask() -> str:
         print("ask", file=client.process.stdin, flush=True)
-        return client.first_line()
+        return client.next_line()
 
     assert ask() == "ok\n"
     site.create(custom("ProviderNetwork", MAIN, defaultInterface="eth0", nodeSelector=only("node3")))

@@ -77,7 +77,7 @@ class Scene:
                 hold = ("python3", "-c", PROBE, "hold", f"{OUTSIDE[family]}{SEEN_AS[vpc][0]}", str(ECHO_PORT))
                 streams[f"{vpc} IPv{family}"] = Stream(datacentre.on_host(self.cluster.plan, "vlan10", *hold))
         try:
-            assert {stream.first_line() for stream in streams.values()} == {"held\n"}
+            assert {stream.next_line() for stream in streams.values()} == {"held\n"}
             yield
         finally:
             outputs = {connection: stream.end() for connection, stream in streams.items()}

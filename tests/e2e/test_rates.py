@@ -165,7 +165,7 @@ def test_each_packet_of_a_mirrored_pod_is_seen_once_on_its_node(cluster: Cluster
         """Sender, receiver and the rest of the line, of as many packets as so many *pings* from either side make."""
         words = ("tcpdump", "-Z", "root", "-ltnn", "-i", "mirror0", "-c", str(4 * pings), f"{echo} and host {there}")
         capture = Stream(kubectl_argv(cluster.plan, "-n", SYSTEM, *run, "timeout", "20", *words))
-        while "listening" not in (line := capture.first_line()):
+        while "listening" not in (line := capture.next_line()):
             assert line, "tcpdump has ended"
         for asking, asked in ((other, here), (watched, there)):
             cluster.inside(asking, "ping", "-n", "-i", "0.2", "-c", str(pings), asked)

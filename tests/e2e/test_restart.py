@@ -95,7 +95,7 @@ def test_traffic_survives_a_restart(
     streams = {f"ping{family}": Stream([*entry, "sh", "-c", PING.format(address)]) for family, address in server.addresses.items()}
     streams["node ping4"] = Stream(["runc", "exec", cluster.plan.space("node2"), "sh", "-c", PING.format(server.addresses["4"])])
     tcp = Stream([*entry, "python3", "-c", PROBE, "hold", server.addresses["4"], str(PORT)])
-    assert tcp.first_line() == "held\n"
+    assert tcp.next_line() == "held\n"
     try:
         replace_pods(cluster, *PARTS[part])
         for address in server.addresses.values():  # traffic is back before the streams end

@@ -32,7 +32,6 @@ def kubevirt(cluster: Cluster, namespace: str) -> Iterator[None]:
     """The machine itself: without it a pod that names it as owner keeps nothing."""
     group, plural = "kubevirt.io", "virtualmachines"
     cluster.create(crds.definitions()["VirtualMachine"])
-    cluster.wait("condition=Established", f"crd/{plural}.{group}")
     cluster.create(virtual_machine("db", namespace))
     yield
     cluster.delete("crd", f"{plural}.{group}")

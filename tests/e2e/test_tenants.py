@@ -56,7 +56,7 @@ def arrived(cluster: Cluster, liar: Pod, hearer: Pod, other: Pod) -> set[str]:
     """What of ``frames.py`` comes to the pod *hearer*."""
     hosts = json.dumps({name: {"mac": pod.mac, **pod.addresses} for name, pod in (("me", liar), ("you", hearer), ("other", other))})
     watch = Stream(cluster.kubectl_argv("-n", hearer.namespace, "exec", hearer.name, "--", "python3", "-c", FRAMES, "watch", hosts))
-    assert watch.first_line() == "watching\n"
+    assert watch.next_line() == "watching\n"
 
     def over() -> bool:
         """The first frames may be lost: nodes hear of new pods a little later."""
@@ -84,7 +84,7 @@ def test_a_pod_reaches_no_end_of_a_tunnel(cluster: Cluster, pods: tuple[Pod, Pod
 
     def heard(node: str, send: Callable[[str], object]) -> str:
         listen = Stream(["runc", "exec", cluster.plan.space(node), "python3", "-c", LISTEN, *TUNNELS, LAST])
-        assert listen.first_line() == "listening\n"
+        assert listen.next_line() == "listening\n"
 
         def over() -> bool:
             send(cluster.node_address(node, family))

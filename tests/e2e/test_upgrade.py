@@ -18,7 +18,7 @@ def test_connections_outlive_an_upgrade(cluster: Cluster, pods: tuple[Pod, Pod],
     entry = cluster.kubectl_argv("-n", NAMESPACE, "exec", "-i", client.name, "--")
     ping = Stream([*entry, "sh", "-c", PING.format(server.addresses["4"])])
     tcp = Stream([*entry, "python3", "-c", PROBE, "hold", server.addresses["4"], str(PORT)])
-    assert tcp.first_line() == "held\n"
+    assert tcp.next_line() == "held\n"
     try:
         cluster.kubectl("-n", SYSTEM, "rollout", "restart", *WORKLOADS)
         for workload in WORKLOADS:

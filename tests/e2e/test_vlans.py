@@ -121,11 +121,11 @@ def test_frames_have_the_tag_of_their_vlan(scene: Scene) -> None:
     plan = scene.cluster.plan
     words = ("timeout", "60", "tcpdump", "-Z", "root", "--immediate-mode", "-lenni", "node1")  # the switch's end of the node's wire
     capture = Stream(datacentre.on_host(plan, "switch", *words))
-    while "listening" not in (line := capture.first_line()):
+    while "listening" not in (line := capture.next_line()):
         assert line, "tcpdump has ended"
     scene.from_pod(scene.desk, scene.host(10)[:1])
     seen: list[str] = []
-    while len(seen) < 2 and (line := capture.first_line()):
+    while len(seen) < 2 and (line := capture.next_line()):
         seen += [line] if "ICMP echo" in line else []
     capture.process.terminate()
     capture.end()
