@@ -59,7 +59,7 @@ class Cluster:
 
     def __init__(self, a_node: Node, server: ApiServer, conf_dir: Path) -> None:
         self.node, self.api, self._conf_dir = a_node, server, conf_dir
-        server.request("POST", "/apis/apiextensions.k8s.io/v1/customresourcedefinitions", *crds("pod-configs"))
+        server.install(*crds("pod-configs"))
         server.request("PATCH", "/api/v1/nodes/node1", notes(NODE_NOTES), content_type=MERGE)
         sh("ip", "link", "set", "wire", "up")
 

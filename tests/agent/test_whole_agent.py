@@ -38,8 +38,7 @@ def notes(values: dict[str, str]) -> dict[str, dict[str, dict[str, str]]]:
 def api(a_node: Node) -> Iterator[ApiServer]:
     """On the node, with the Node (without an address yet) and a Subnet."""
     for server in api_server():
-        for crd in crds("subnets", "ips", "provider-networks", "vlans"):
-            server.request("POST", "/apis/apiextensions.k8s.io/v1/customresourcedefinitions", crd)
+        server.install(*crds("subnets", "ips", "provider-networks", "vlans"))
         server.request("POST", "/api/v1/nodes", {"metadata": {"name": "node1"}})
         status = {"status": {"addresses": [{"type": "InternalIP", "address": "192.0.2.2"}]}}
         server.request("PATCH", "/api/v1/nodes/node1/status", status, content_type=MERGE)

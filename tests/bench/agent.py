@@ -102,8 +102,7 @@ def container(number: int) -> str:
 
 
 def prepare(api: ApiServer) -> None:
-    for crd in crds("subnets", "ips", "provider-networks", "vlans"):
-        api.request("POST", "/apis/apiextensions.k8s.io/v1/customresourcedefinitions", crd)
+    api.install(*crds("subnets", "ips", "provider-networks", "vlans"))
     api.request("POST", "/api/v1/nodes", {"metadata": {"name": "node1", **notes(**JOIN)}})
     status = {"status": {"addresses": [{"type": "InternalIP", "address": "192.0.2.2"}]}}
     api.request("PATCH", "/api/v1/nodes/node1/status", status, content_type=MERGE)

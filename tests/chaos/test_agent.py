@@ -114,8 +114,7 @@ def rig() -> Iterator[Rig]:
         stack.callback(loop.close)
         for api in running():
             stack.callback(api.stop, "kube-apiserver", kill=True)
-            for crd in crds("subnets", "ips", "provider-networks", "vlans"):
-                api.request("POST", "/apis/apiextensions.k8s.io/v1/customresourcedefinitions", crd)
+            api.install(*crds("subnets", "ips", "provider-networks", "vlans"))
             api.request("POST", "/api/v1/nodes", {"metadata": {"name": "node1", "annotations": _notes(NODE_NOTES)}})
             status = {"status": {"addresses": [{"type": "InternalIP", "address": "192.0.2.2"}]}}
             api.request("PATCH", "/api/v1/nodes/node1/status", status, content_type="application/merge-patch+json")

@@ -87,6 +87,13 @@ class ApiServer:
         words += [word for extension in extensions for word in ("-addext", extension)]
         subprocess.run(words, cwd=self.home, check=True, capture_output=True)
 
+    def install(self, *crds: dict[str, Any]) -> None:
+        """Returns when their kinds can be used."""
+        for crd in crds:
+            self.request("POST", "/apis/apiextensions.k8s.io/v1/customresourcedefinitions", crd)
+        for spec in (crd["spec"] for crd in crds):
+            self.wait_until_served(f"/apis/{spec['group']}/{spec['versions'][0]['name']}/{spec['names']['plural']}?limit=1")
+
     def wait_until_served(self, path: str) -> None:
         def served() -> bool:
             try:

@@ -109,12 +109,7 @@ Start: TypeAlias = Callable[..., Any]
 def prepared_server() -> Iterator[ApiServer]:
     """An API server of our own, with the kinds and a node."""
     for api in running():
-        for text in installed_crds():
-            for crd in yaml.safe_load_all(text):
-                if crd:
-                    api.request("POST", CRDS, crd)
-        for crd in json.loads(api.request("GET", CRDS))["items"]:
-            api.wait_until_served(f"/apis/{crd['spec']['group']}/{crd['spec']['versions'][0]['name']}/{crd['spec']['names']['plural']}")
+        api.install(*(crd for text in installed_crds() for crd in yaml.safe_load_all(text) if crd))
         api.request("POST", "/api/v1/nodes", {"metadata": {"name": "n1", "annotations": {"ovn.kubernetes.io/chassis": "c1"}}})
         status = {"status": {"addresses": [{"type": "InternalIP", "address": "192.0.2.11"}]}}
         api.request("PATCH", "/api/v1/nodes/n1/status", status, content_type="application/merge-patch+json")

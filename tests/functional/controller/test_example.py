@@ -14,7 +14,7 @@ import pytest
 import yaml
 
 from tests.conventions.repository import ROOT
-from tests.functional.controller.conftest import CRDS, Cluster, until
+from tests.functional.controller.conftest import Cluster, until
 
 PACKAGE = ROOT / "examples" / "blocklist"
 LISTS = "/apis/example.com/v1/blocklists"
@@ -39,8 +39,7 @@ def installed(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[None]
 
 
 async def test_a_blocklist_blocks_until_its_end(cluster: Cluster, installed: None) -> None:
-    cluster.make(CRDS, yaml.safe_load((PACKAGE / "blocklist" / "crds" / "blocklists.yaml").read_text()))
-    cluster.api.wait_until_served(LISTS)
+    cluster.api.install(yaml.safe_load((PACKAGE / "blocklist" / "crds" / "blocklists.yaml").read_text()))
 
     def dropped() -> set[str]:
         listed = json.loads(cluster.ovn.nbctl("--format=json", "--columns=match", "find", "ACL", "priority=4000", "action=drop"))

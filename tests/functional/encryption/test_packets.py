@@ -21,9 +21,7 @@ pytestmark = [pytest.mark.node, pytest.mark.ovn, pytest.mark.kube]
 def api() -> Iterator[ApiServer]:
     need_node()
     for server in running():
-        for crd in crds("subnets", "ips"):
-            server.request("POST", "/apis/apiextensions.k8s.io/v1/customresourcedefinitions", crd)
-        server.wait_until_served("/apis/kubeovn.io/v1/subnets")
+        server.install(*crds("subnets", "ips"))
         yield server
 
 

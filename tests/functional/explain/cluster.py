@@ -53,8 +53,7 @@ class Cluster:
         self._controller: subprocess.Popen[bytes] | None = None
 
     def up(self) -> None:
-        for crd in (*crds(), NETWORKS):
-            self.api.request("POST", "/apis/apiextensions.k8s.io/v1/customresourcedefinitions", crd)
+        self.api.install(*crds(), NETWORKS)
         self.apply("/api/v1/nodes", {"metadata": {"name": "n1"}})
         status = {"addresses": [{"type": "InternalIP", "address": "127.0.0.1"}], "conditions": [{"type": "Ready", "status": "True"}]}
         self.patch("/api/v1/nodes/n1/status", {"status": status})

@@ -21,7 +21,7 @@ from ovnloom.sdk.names import ANNOTATION, CHASSIS, IC_GATEWAY_LABEL
 from ovnloom.sdk.testing import run_command
 from tests.agent.node import in_namespace, sh
 from tests.functional.apiserver import crds, running
-from tests.functional.controller.conftest import CRDS, Cluster, until
+from tests.functional.controller.conftest import Cluster, until
 from tests.functional.ovn_server import DATABASES, Ovn, programs
 from tests.functional.vpc.site import Site, answers
 from tests.packaging.box import SCRIPTS
@@ -161,10 +161,7 @@ def start_zone(stack: AsyncExitStack, name: str, number: int, outside: str) -> Z
     servers = running()
     zone = Zone(next(servers), ovn)
     stack.callback(servers.close)
-    for crd in crds(*KINDS):
-        zone.make(CRDS, crd)
-    for plural in KINDS:
-        zone.api.wait_until_served(f"/apis/kubeovn.io/v1/{plural}")
+    zone.api.install(*crds(*KINDS))
     zone.name, zone.number, zone.site = name, number, Site(ovn, stack.enter_context(ExitStack()), outside, ovn.home.name)
     stack.callback(zone.site.end)
     zone.make(CONFIG_MAPS, {"metadata": {"name": "ovn-ic-status"}})  # as the chart does

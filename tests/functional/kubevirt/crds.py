@@ -30,10 +30,7 @@ def definitions() -> dict[str, Manifest]:
 
 
 def install(api: ApiServer) -> None:
-    for crd in definitions().values():
-        api.request("POST", CRDS, crd)
-    for plural in PLURALS.values():
-        api.wait_until_served(f"/apis/{API_VERSION}/{plural}")
+    api.install(*definitions().values())
 
 
 def remove(api: ApiServer) -> None:

@@ -23,13 +23,7 @@ def api(commands: Zygote) -> Iterator[ApiServer]:
     for server in running():
         printed = commands.run("crds")
         assert printed.returncode == 0, printed.stderr
-        served = []
-        for crd in filter(None, yaml.safe_load_all(printed.stdout)):
-            server.request("POST", "/apis/apiextensions.k8s.io/v1/customresourcedefinitions", crd)
-            spec = crd["spec"]
-            served.append(f"/apis/{spec['group']}/{spec['versions'][0]['name']}/{spec['names']['plural']}?limit=1")
-        for path in served:
-            server.wait_until_served(path)
+        server.install(*filter(None, yaml.safe_load_all(printed.stdout)))
         yield server
 
 

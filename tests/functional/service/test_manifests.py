@@ -3,8 +3,6 @@
 from __future__ import annotations
 
 import json
-import time
-import urllib.error
 from collections.abc import Iterator
 from typing import Any
 
@@ -43,8 +41,7 @@ def test_the_service_of_a_rule_is_taken_as_it_is(apiserver: ApiServer, spec: dic
 
 
 def test_the_crd_is_taken_and_keeps_every_field(apiserver: ApiServer) -> None:
-    [crd] = crds("switch-lb-rules")
-    apiserver.request("POST", "/apis/apiextensions.k8s.io/v1/customresourcedefinitions", crd)
+    apiserver.install(*crds("switch-lb-rules"))
     ports = [{"name": "http", "port": 80, "targetPort": 8080, "protocol": "TCP"}]
     spec = {
         "vip": "10.0.0.5",
@@ -55,15 +52,4 @@ def test_the_crd_is_taken_and_keeps_every_field(apiserver: ApiServer) -> None:
         "ports": ports,
     }
     rule = {"apiVersion": "kubeovn.io/v1", "kind": "SwitchLBRule", "metadata": {"name": "front"}, "spec": spec}
-    assert json.loads(_when_served(apiserver, "/apis/kubeovn.io/v1/switch-lb-rules", rule))["spec"] == spec
-
-
-def _when_served(apiserver: ApiServer, path: str, body: Any) -> bytes:
-    until = time.monotonic() + 60
-    while True:
-        try:
-            return apiserver.request("POST", path, body)
-        except urllib.error.HTTPError as error:
-            if error.code != 404 or time.monotonic() > until:
-                raise
-            time.sleep(0.1)
+    assert json.loads(apiserver.request("POST", "/apis/kubeovn.io/v1/switch-lb-rules", rule))["spec"] == spec
