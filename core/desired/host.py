@@ -187,10 +187,14 @@ class OvsPort:
 
 @dataclass(frozen=True, slots=True)
 class OvsExternalId:
-    """One key in ``external_ids`` of the node's Open_vSwitch table, where ovn-controller reads its settings."""
+    """One key in ``external_ids`` of the node's Open_vSwitch table, where ovn-controller reads its settings.
+
+    *temporary*: the key is removed when no plugin returns it any more, also when the plugin was turned off.
+    """
 
     external_id: str
     value: str
+    temporary: bool = False
 
     @property
     def key(self) -> str:

@@ -19,7 +19,8 @@ class InterconnectAgent(Plugin):
 
     @hookimpl
     def node_state(self, node: Node, view: View) -> Iterable[HostState]:
-        yield OvsExternalId("ovn-is-interconn", "true" if node.metadata.labels.get(IC_GATEWAY_LABEL) == "true" else "false")
+        is_gateway = node.metadata.labels.get(IC_GATEWAY_LABEL) == "true"
+        yield OvsExternalId("ovn-is-interconn", "true" if is_gateway else "false", temporary=True)
         join = view.get(SUBNETS, self.cluster.node_switch)
         if join and tenants.strict(self.cluster, view):
             # Pods must not send to these tunnels either: with a node's address, they would pass for a gateway.

@@ -152,6 +152,16 @@ def test_a_port_that_is_right_costs_nothing_whatever_others_added() -> None:
     assert switch_writes([PORT, OvsExternalId("system-id", "one")], held_switch()).operations == []
 
 
+def test_a_temporary_key_is_marked_once_also_if_it_was_there() -> None:
+    switch, temporary = held_switch(), OvsExternalId("system-id", "one", temporary=True)
+    assert len(switch_writes([PORT, temporary], switch).operations) == 1
+    switch.external_ids = {"system-id": "one", "ovnloom-temporary-system-id": "true"}
+    assert switch_writes([PORT, temporary], switch).operations == []
+    [unmark] = switch_writes([PORT, OvsExternalId("system-id", "one")], switch).operations
+    deleted, inserted = (mutation[2][1] for mutation in unmark["mutations"])
+    assert "ovnloom-temporary-system-id" in deleted and inserted == [["system-id", "one"]]
+
+
 def test_the_mtu_is_asked_of_the_switch_as_soon_as_it_is_known() -> None:
     [update, _] = switch_writes([PORT], held_switch(), 1500).operations
     assert update["row"] == {"mtu_request": 1500}

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import AsyncIterator, Iterable
 from pathlib import Path
 
@@ -13,7 +14,7 @@ from ovnloom.core.desired.host import checked
 from ovnloom.core.hooks import AgentHooks
 from ovnloom.core.plugins import AGENT, NoSettings, PluginSet, load
 from ovnloom.sdk import Plugin, Pod, hookimpl
-from ovnloom.sdk.node import HostState, Link, NftRule, NftSet, OvsPort, Route, Sysctl
+from ovnloom.sdk.node import HostState, Link, NftRule, NftSet, OvsExternalId, OvsPort, Route, Sysctl
 from tests.agent.conftest import Bed, running
 from tests.agent.node import Node, sh
 from tests.agent.test_on_a_node import eventually
@@ -35,6 +36,8 @@ class Stranger(Plugin):
         yield Sysctl("net/ipv4/conf/lo/forwarding", "1")
         yield OvsPort("br-int", "taken")  # the interface of somebody else's port
         yield OvsPort("br-int", "free", temporary=True)
+        yield OvsExternalId("stranger-for-now", "yes", temporary=True)
+        yield OvsExternalId("stranger-for-good", "yes")
 
     @hookimpl
     def pod_state(self, pod: Pod) -> Iterable[HostState]:
@@ -83,6 +86,20 @@ async def test_a_value_that_no_node_could_make_true_is_the_plugins_failure(bed: 
     assert told == ["plugin stranger failed for this pod on node node1: ValueError: 'everybody/32' is not a CIDR block such as 10.0.0.0/24"]
     assert "10.16.0.5" in sh("nft", "list", "set", "inet", "ovnloom", "friends"), "the last good answer stays"
     assert bed.agent.unready() == []
+
+
+async def test_a_temporary_key_goes_when_its_plugin_is_turned_off(a_node: Node, monkeypatch: pytest.MonkeyPatch) -> None:
+    async def keys_with(*plugins: Plugin) -> set[str]:
+        every = [*load(AGENT, Config()).plugins, *plugins]
+        monkeypatch.setattr("tests.agent.conftest.load", lambda *_: PluginSet(every, AgentHooks))
+        async with running(a_node) as bed:
+            await bed.ready()
+            await bed.settled()
+        return set(re.findall(r"[\w-]*stranger[\w-]*", a_node.vsctl("get", "Open_vSwitch", ".", "external_ids")))
+
+    monkeypatch.setenv(packages.VARIABLE, str(Path(__file__).parent))
+    assert await keys_with(Stranger(NoSettings(), ClusterConfig())) >= {"stranger-for-now", "stranger-for-good"}
+    assert await keys_with() == {"stranger-for-good"}
 
 
 def test_a_text_that_would_end_the_connection_to_the_switch_is_refused() -> None:

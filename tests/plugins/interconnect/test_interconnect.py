@@ -163,11 +163,11 @@ def test_two_gateways_with_one_chassis_name_count_once() -> None:
 def test_gateways_follow_the_setting_and_go_with_it() -> None:
     cluster = joined()
     assert gateways(cluster) == {"c2": 100, "c3": 99} and labelled(cluster) == {"n2", "n3"}
-    assert OvsExternalId("ovn-is-interconn", "true") in cluster.node_state(InterconnectAgent, "n2")
+    assert OvsExternalId("ovn-is-interconn", "true", temporary=True) in cluster.node_state(InterconnectAgent, "n2")
     cluster.apply(config(gw_nodes="n3"))
     assert gateways(cluster) == {"c3": 100} and labelled(cluster) == {"n3"}
     on_node = cluster.node_state(InterconnectAgent, "n2")
-    assert on_node == [OvsExternalId("ovn-is-interconn", "false"), NftSet("tunnels4", 4, frozenset(["198.51.100.2/32"]))]
+    assert on_node == [OvsExternalId("ovn-is-interconn", "false", temporary=True), NftSet("tunnels4", 4, frozenset(["198.51.100.2/32"]))]
     cluster.apply(config(enable_ic="false"))
     assert not gateways(cluster) and not labelled(cluster) and not cluster.rows("Logical_Router_Policy", InterconnectPlugin)
     assert not cluster.rows("NB_Global")["."]["options"] and REMOTE_TUNNELS not in cluster.get(SUBNETS, "join").metadata.annotations
