@@ -24,7 +24,7 @@ log = structlog.get_logger()
 
 MIN_INTERVAL = 60.0  # seconds until the next look
 SILENCE = 60.0  # seconds without an answer, after each of which the log says so
-WRONG_CLOCK = "the clock of this node is slow, or that of the node whose ovn-central signed it is fast; set both by NTP"
+WRONG_CLOCK = "this node's clock is slow, or the clock is fast on the node whose ovn-central signed it; set both by NTP"
 UNANSWERED = "nobody has signed it yet, which is ovn-central's work; see whether its pods run, and their log"
 
 

@@ -70,7 +70,7 @@ class Signer:
                 "type": "Denied" if refusal else "Approved",
                 "status": "True",
                 "reason": "OtherChassis" if refusal else "OwnChassis",
-                "message": refusal or "the chassis is that of the node whose pod asks",
+                "message": refusal or "the chassis belongs to the node of the requesting Pod",
             }
             await self._patch(request, "approval", {"conditions": [condition]})  # what comes back by the watch is signed then
             return
@@ -97,7 +97,7 @@ class Signer:
         if chassis == derived or await self._hostname_of(chassis) == nodes[0]:
             return ""
         mend = "delete system-id.conf beside the switch's database there, then its pod of ovs-ovn"
-        return f"the chassis {chassis} is not that of node {nodes[0]}: {mend}"
+        return f"the chassis {chassis} does not belong to node {nodes[0]}: {mend}"
 
     async def _patch(self, request: SigningRequest, subresource: str, status: object) -> None:
         body = msgspec.json.encode({"metadata": {"resourceVersion": request.metadata.resource_version}, "status": status})

@@ -13,7 +13,7 @@ def validity_problem(error: BaseException) -> str:
     """What is wrong with the dates of a server's certificate, to follow "its certificate"; empty if *error* is about something else."""
     code = error.verify_code if isinstance(error, ssl.SSLCertVerificationError) and hasattr(error, "verify_code") else 0
     if code == _NOT_YET_VALID:
-        return "is not valid yet: the clock of this machine is behind, or that of the machine that signed it was ahead; set both by NTP"
+        return "is not valid yet: this machine's clock is behind, or the clock was ahead on the machine that signed it; set both by NTP"
     if code == _EXPIRED:
         return "has expired: renew it, or set the clock of this machine if it is ahead"
     return ""

@@ -176,7 +176,7 @@ def restore(cluster: Cluster, file: Path | None) -> None:
             f"the database is restored, but not all nodes follow it yet: {error}; `kubectl ko diagnose all` tells what is wrong"
         ) from None
     newer = ", with what the cluster needs today" if complete else ""
-    print(f"The northbound database is {file or f'that of {newest.pod.node}'}{newer}; all nodes follow it.")
+    print(f"The northbound database is {file or f'the copy on {newest.pod.node}'}{newer}; all nodes follow it.")
     if way_back:
         print(f"To go back: kubectl ko nb restore {way_back.name}")
 

@@ -126,7 +126,7 @@ class SelectorSets:
         other = self.holder(name) if definer is None or definer.plugin == SELECTOR_SETS_PLUGIN else definer.object
         if other is None or other == reader:
             return
-        message = f"port group {name} is that of {other}; one of the two needs another name"
+        message = f"port group {name} belongs to {other}; one of the two needs another name"
         raise Retry(message) if self._is_marked(other) else Invalid(message, reason="PortGroupConflict")
 
     def holder(self, name: str) -> Key | None:

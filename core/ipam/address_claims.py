@@ -251,7 +251,7 @@ class AddressClaims:
             self._lease_added(lease)
         elif lease and lease.uid != uid:
             if request.port in self._claims and _names_collide(request, key, lease):
-                message = f"port {request.port} is that of {lease.owner}; one of the two needs another name"
+                message = f"port {request.port} belongs to {lease.owner}; one of the two needs another name"
                 raise Refused(
                     Invalid(message, reason="PortNameConflict"), message, [(lease.subnet, address) for address in lease.addresses]
                 )

@@ -437,7 +437,7 @@ def _no_answer(url: str, error: Exception, *, begun: bool = False) -> ApiError:
             message = f"the certificate of {server} {problem}"
         case _ if isinstance(cause, ssl.SSLCertVerificationError | ssl.CertificateError):
             why = getattr(cause, "verify_message", "") or cause
-            message = f"the certificate of {server} is not accepted: {why}; is the certificate authority that of this cluster?"
+            message = f"the certificate of {server} is not accepted: {why}; does the certificate authority belong to this cluster?"
         case _ if isinstance(cause, ssl.SSLError):
             message = f"{server} does not speak TLS as expected: {cause.strerror or cause}"
         case _ if isinstance(cause, ConnectionRefusedError):

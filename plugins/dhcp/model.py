@@ -101,7 +101,7 @@ def _one_domain(text: str) -> str:
 
 
 def _no_netmask(text: str) -> str:
-    raise ValueError("no netmask: clients are told that of the Subnet's block")
+    raise ValueError("no netmask: clients get the netmask of the Subnet's block")
 
 
 def _host(text: str) -> str:

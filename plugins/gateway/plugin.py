@@ -181,7 +181,7 @@ class GatewayPlugin(Plugin):
         for other in view.select(SUBNETS, "routing table", str(subnet.spec.policy_routing_table_id)):
             if model.has_egress_gateway(other, self.cluster.router) and older_first(other) < older_first(subnet):
                 yield (
-                    f"spec.policyRoutingTableID: {subnet.spec.policy_routing_table_id} is that of Subnet {other.metadata.name}; "
+                    f"spec.policyRoutingTableID: {subnet.spec.policy_routing_table_id} is already used by Subnet {other.metadata.name}; "
                     "give a table that no other Subnet has"
                 )
                 return

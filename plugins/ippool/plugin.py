@@ -208,7 +208,7 @@ class IpPoolPlugin(Plugin):
         first = min(view.select(IP_POOLS, "address set", pool.address_set), key=older_first, default=pool)
         if first.metadata.name == pool.metadata.name:
             return ""
-        return f"spec.enableAddressSet: the address set {pool.address_set} is that of IPPool {first.metadata.name}; rename one of them"
+        return f"spec.enableAddressSet: the address set {pool.address_set} belongs to IPPool {first.metadata.name}; rename one of them"
 
     def _namespace(self, namespace: Namespace, view: View) -> Iterator[Contribution]:
         name, written = namespace.metadata.name, namespace.metadata.annotations.get(IP_POOL)

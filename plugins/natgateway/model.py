@@ -81,7 +81,7 @@ class GatewaySpec(Fields):
     subnet: Annotated[str, Field("Where its Pods are.", required="name a Subnet of the Vpc", stored_anyway=True)] = ""
     lan_ip: Annotated[str, Field("Its address in spec.subnet, for the Vpc's routes. Filled in for one replica.", format=ADDRESSES)] = ""
     external_subnets: Annotated[tuple[str, ...], Field(f"One external Subnet; {DEFAULT_EXTERNAL_SUBNET} when empty.")] = ()
-    namespace: Annotated[str, Field("The Namespace of its Pods; that of ovnloom when empty.")] = ""
+    namespace: Annotated[str, Field("The Namespace of its Pods; ovnloom's Namespace when empty.")] = ""
     replicas: Annotated[int, Field("One Pod is active, the others stand by.", minimum=1, maximum=MAX_REPLICAS, default=1)] = 1
     internal_subnets: Annotated[tuple[str, ...], Field("Subnets whose traffic the Vpc's router sends to it.", max_entries=1000)] = ()
     internal_cidrs: Annotated[tuple[str, ...], Field("Further sources of that kind.", format=BLOCK, max_entries=1000)] = msgspec.field(
@@ -94,7 +94,7 @@ class GatewaySpec(Fields):
     qos_policy: Annotated[str, Field("A QoSPolicy with the bindingType NATGW.")] = ""
     selector: Annotated[tuple[str, ...], Field('Labels of the nodes for its Pods, each as "key: value".')] = ()
     tolerations: tuple[Toleration, ...] = ()
-    affinity: Annotated[dict[str, Any], Field("As that of a Pod.")] = {}
+    affinity: Annotated[dict[str, Any], Field("Like a Pod's affinity.")] = {}
     annotations: Annotated[dict[str, str], Field("More annotations of its Pods.")] = {}
     bfd: Bfd = Bfd()
     bgp_speaker: Annotated[BgpSpeaker, Field(f"Announces the EIPs that have the annotation {BGP}.")] = BgpSpeaker()

@@ -65,7 +65,7 @@ def client_address_warnings(service: Service, found: Iterable[Target], view: Vie
 def unmet(rule: SwitchLbRule, view: View, default_vpc: str) -> Iterator[str]:
     """Why *rule* has nobody who answers, or which of the addresses that it lists do not answer its clients: a message for each."""
     if not rule.spec.endpoints and not has_namespace(rule, view):
-        yield f"spec.namespace: there is no Namespace {rule.service[0]!r}; make it, or name that of the pods that answer"
+        yield f"spec.namespace: there is no Namespace {rule.service[0]!r}; create it, or name the Namespace of the backend Pods"
     places, found = listed(rule, view), rule_targets(rule, view) if rule.spec.endpoints else []
     vpc = vpc_of(rule.metadata.annotations, found, view, default_vpc)
     for address, place in places.items():

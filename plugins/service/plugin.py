@@ -65,7 +65,7 @@ class ServicePlugin(Plugin):
             yield NotYet(f"annotation {LOGICAL_ROUTER}: {message}")
         switch = obj.metadata.annotations.get(LOGICAL_SWITCH) if isinstance(obj, SwitchLbRule) else None
         if switch and not view.get(SUBNETS, switch):
-            message = f"there is no Subnet {switch[:60]!r}; name that of the pods that answer, or leave it out"
+            message = f"there is no Subnet {switch[:60]!r}; name the Subnet of the backend Pods, or leave it out"
             yield NotYet(f"annotation {LOGICAL_SWITCH}: {message}")
 
     @hookimpl

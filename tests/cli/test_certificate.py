@@ -23,4 +23,4 @@ async def test_a_clock_that_is_wrong(tmp_path: Path, monkeypatch: pytest.MonkeyP
         monkeypatch.setattr(time, "time", lambda: now - 3600)
         assert await certificate.keep(tmp_path, "x") == certificate.MIN_INTERVAL
     assert [(log["event"], round(log["valid_in"] / 600)) for log in logs] == [("certificate.not_yet_valid", 6)] * 2
-    assert "the clock of this node is slow" in logs[0]["reason"]
+    assert "this node's clock is slow" in logs[0]["reason"]

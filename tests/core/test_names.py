@@ -101,7 +101,7 @@ def test_a_pod_does_not_take_the_port_of_a_node() -> None:
     world.apply(pod("node-n1", "lan", node="n1.lan"))
     [refusal] = world.failures
     assert refusal.key.name == "node-n1"
-    assert refusal.message == "port node-n1.lan is that of nodes/n1.lan; one of the two needs another name"
+    assert refusal.message == "port node-n1.lan belongs to nodes/n1.lan; one of the two needs another name"
     assert world.rows("Logical_Switch_Port")["node-n1.lan"]["addresses"] == before
     again = world.restarted()
     assert not again.units and not again.writes

@@ -591,7 +591,7 @@ async def test_a_node_gets_a_certificate_of_its_own_chassis_only(
             assert (folder / certificates.AUTHORITY).read_bytes() == files[1]
             assert (folder / certificates.PAIR).stat().st_mode & 0o077 == 0
         for theirs in ("others", certificates.chassis_of_node("n2"), "nobodys"):
-            with pytest.raises(ConfigError, match=f"the chassis {theirs} is not that of node n1"):
+            with pytest.raises(ConfigError, match=f"the chassis {theirs} does not belong to node n1"):
                 await keep(tmp_path / theirs, theirs, node)
             assert not (tmp_path / theirs / certificates.PAIR).exists()
         with pytest.raises(ConfigError, match="cannot create resource"):

@@ -3342,7 +3342,7 @@ spec:
                 items:
                   type: string
               namespace:
-                description: The Namespace of its Pods; that of ovnloom when empty.
+                description: The Namespace of its Pods; ovnloom's Namespace when empty.
                 type: string
               replicas:
                 description: One Pod is active, the others stand by.
@@ -3400,7 +3400,7 @@ spec:
                     tolerationSeconds:
                       type: integer
               affinity:
-                description: As that of a Pod.
+                description: Like a Pod's affinity.
                 type: object
                 x-kubernetes-preserve-unknown-fields: true
               annotations:

@@ -92,7 +92,7 @@ async def _logged(logs: Sequence[Mapping[str, Any]], words: str) -> None:
             await asyncio.sleep(0.02)
 
 
-@pytest.mark.parametrize(("hours", "words"), [((1, 2), "is not valid yet: the clock of this machine is behind"), ((-2, -1), "has expired")])
+@pytest.mark.parametrize(("hours", "words"), [((1, 2), "is not valid yet: this machine's clock is behind"), ((-2, -1), "has expired")])
 async def test_a_servers_certificate_of_another_time(secure: tuple[str, Tls, Ovn], hours: tuple[int, int], words: str) -> None:
     """The client of the API server says the same."""
     remote, tls, ovn = secure

@@ -126,7 +126,7 @@ def test_a_group_with_an_owner_is_refused_to_others(first: dict[str, str]) -> No
     world.apply(namespace("two", group="mine"))
     assert ports(world, "mine") == (set() if first else {"a.one"})
     assert [(f.key.name, f.message) for f in world.failures] == [
-        ("two", "port group mine is that of namespaces/one; one of the two needs another name")
+        ("two", "port group mine belongs to namespaces/one; one of the two needs another name")
     ]
     if not first:
         world.delete(NAMESPACES, "one")

@@ -112,7 +112,7 @@ def test_an_option_fits_into_a_packet(name: str) -> None:
     [
         (DHCPV6_OPTIONS, "domain_search=example.com;example.org", "write one domain of at most 63 characters"),
         (DHCPV6_OPTIONS, f"domain_search={'a' * 40}.{'b' * 40}", "write one domain of at most 63 characters"),
-        (DHCPV4_OPTIONS, "netmask=255.255.0.0", "write no netmask: clients are told that of the Subnet's block"),
+        (DHCPV4_OPTIONS, "netmask=255.255.0.0", "write no netmask: clients get the netmask of the Subnet's block"),
         (DHCPV4_OPTIONS, "swap_server=10.0.0.1;10.0.0.2", "write an IPv4 address like 10.0.0.5"),
         (DHCPV4_OPTIONS, "policy_filter=10.0.0.0", "write an address and its mask in turn"),
         (DHCPV4_OPTIONS, f"classless_static_route={';'.join(LISTS['classless_static_route'])}", "these need 621 bytes, and there are 255"),

@@ -76,7 +76,7 @@ def test_what_does_nothing_is_told_and_the_rest_is_made(cluster: FakeCluster, sp
 def test_two_subnets_do_not_share_a_routing_table(cluster: FakeCluster) -> None:
     cluster.apply(subnet(**EGRESS))
     cluster.apply(subnet("young", **{**EGRESS, "cidrBlock": "10.30.0.0/24"}))
-    assert "spec.policyRoutingTableID: 100 is that of Subnet web" in cluster.failures[-1].message
+    assert "spec.policyRoutingTableID: 100 is already used by Subnet web" in cluster.failures[-1].message
     assert "young" not in cluster.rows("Logical_Switch") and cluster.get(SUBNETS, "web")
 
 
@@ -87,7 +87,7 @@ def test_a_subnet_whose_routing_table_no_node_uses_leaves_it_to_others(cluster: 
     cluster.apply(subnet("young", **{**EGRESS, "cidrBlock": "10.30.0.0/24"}))
     assert "young" in cluster.rows("Logical_Switch") and not [one for one in cluster.failures if one.key.name == "young"]
     cluster.apply(subnet("third", **{**EGRESS, "cidrBlock": "10.40.0.0/24"}))
-    assert "spec.policyRoutingTableID: 100 is that of Subnet young" in cluster.failures[-1].message
+    assert "spec.policyRoutingTableID: 100 is already used by Subnet young" in cluster.failures[-1].message
 
 
 @pytest.mark.parametrize("names", ["", " , "])

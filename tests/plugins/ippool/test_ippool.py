@@ -162,7 +162,7 @@ def test_the_address_set(cluster: FakeCluster) -> None:
     assert row["addresses"] == {"10.16.7.1", "10.16.7.2/31", "10.16.7.4/31", "10.16.7.6", "10.16.7.64/28"}
     assert row["external_ids"]["ippool"] == "off-ice"
     cluster.apply(pool("off.ice", "10.16.6.1", enableAddressSet=True))
-    assert "the address set off.ice is that of IPPool off-ice" in told(cluster, "off.ice")
+    assert "the address set off.ice belongs to IPPool off-ice" in told(cluster, "off.ice")
     assert ready(cluster, "off.ice")[0] == "False"
     cluster.apply(pool("off-ice", "10.16.7.1", enableAddressSet=False))
     assert cluster.rows("Address_Set")["off.ice"]["addresses"] == {"10.16.6.1"}

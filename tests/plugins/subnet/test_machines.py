@@ -116,7 +116,7 @@ def test_of_two_runs_the_first_has_the_port_until_its_pod_is_ending(world: FakeC
 def test_a_pod_called_as_a_machine_does_not_take_its_port(world: FakeCluster) -> None:
     world.apply(launcher("virt-launcher-db-x1"))
     world.apply(pod("db", "lab"))
-    assert "port db.lab is that of pods/lab/virt-launcher-db-x1; one of the two needs another name" in world.failures[-1].message
+    assert "port db.lab belongs to pods/lab/virt-launcher-db-x1; one of the two needs another name" in world.failures[-1].message
     assert not note(world, "db", "ip_address") and note(world, "virt-launcher-db-x1", "ip_address")
 
 

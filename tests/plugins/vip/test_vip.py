@@ -151,7 +151,7 @@ def test_a_machine_has_a_port(cluster: FakeCluster) -> None:
     again = cluster.restarted()
     assert not again.writes and not again.units
     again.apply(pod("vm", "shop"))
-    assert "port vm.shop is that of vips.kubeovn.io/vm" in told(again, "vm")
+    assert "port vm.shop belongs to vips.kubeovn.io/vm" in told(again, "vm")
     again.delete(VIPS, "vm")
     again.delete(PODS, "vm", "shop")
     assert again.engine.ipam.holder("ovn-default", ENTRY) is None
