@@ -147,6 +147,7 @@ class Ovn:
         self._until(lambda: listens(self.socket(name)), f"{name} does not listen")
 
     def northd(self) -> None:
+        self.sbctl("init")  # an ovn-controller that is quicker than northd would crash without SB_Global
         self.spawn(
             "northd",
             "ovn-northd",

@@ -255,6 +255,7 @@ class Site:
             node.run("ovsdb-tool", "create", f"{self.home}/{name}.db", f"/usr/share/ovn/ovn-{name}.ovsschema")
             node.spawn(name, "ovsdb-server", f"--remote=p{remote}", f"{self.home}/{name}.db")
             wait(lambda name=name: listens(self.home / f"{name}.sock"), name)
+        node.run("ovn-sbctl", f"--db={remotes['sb']}", "init")  # ovn-controller crashes if there is no SB_Global yet
         node.spawn("northd", "ovn-northd", f"--ovnnb-db={remotes['nb']}", f"--ovnsb-db={remotes['sb']}")
         words = ["ls-add", "pods"]
         for machine in self.machines:

@@ -35,6 +35,7 @@ class Databases:
             node.run("ovsdb-tool", "create", str(file), f"/usr/share/ovn/ovn-{schema}.ovsschema")
             node.spawn(schema, "ovsdb-server", f"--remote=punix:{socket}", f"--unixctl={node.home}/{schema}.ctl", str(file))
             wait(lambda socket=socket: listens(socket), f"database {schema}")
+        node.run("ovn-sbctl", f"--db={self.remote('sb')}", "init")  # ovn-controller crashes if there is no SB_Global yet
         node.vsctl("set", "Open_vSwitch", ".", f"external_ids:hostname={name}")  # by which a port says where it is to be bound
         here = ("env", f"OVN_RUNDIR={node.home}")
         node.spawn("northd", *here, "ovn-northd", f"--ovnnb-db={self.remote('nb')}", f"--ovnsb-db={self.remote('sb')}")
