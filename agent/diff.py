@@ -14,7 +14,7 @@ from ovnloom.core.net import network
 
 DEFAULT_ENCAP_IP = "ovn-encap-ip-default"  # ovn-controller(8): the tunnel address of ports without ``encap-ip``
 TEMPORARY = {"ovnloom": "temporary"}  # in external_ids of an interface: its port is removed when no plugin returns it any more
-TEMPORARY_KEY = "ovnloom-temporary-"  # in external_ids of Open_vSwitch, before the name of a key that is removed likewise
+TEMPORARY_PREFIX = "ovnloom-temporary-"  # in external_ids of Open_vSwitch: this prefix plus a key marks that key as temporary
 
 # Size of the tunnel's headers in bytes, by ovn-encap-type; with IPv6 tunnels 20 more.
 _OVERHEAD = {"geneve": 100, "vxlan": 50, "stt": 72}
@@ -77,7 +77,7 @@ def switch_writes(wanted: Iterable[HostState], switch: ovs.Switch, mtu: int = 0)
     *mtu* is set as ``mtu_request`` of internal ports. Otherwise the switch would lower their MTU to the smallest
     on the bridge, again and again.
     """
-    writes, ports, keys = Writes(), set(), set()
+    writes, ports, wanted_keys = Writes(), set(), set()
     for value in wanted:
         operations: list[ovs.Operation] = []
         if isinstance(value, OvsPort):
@@ -88,7 +88,7 @@ def switch_writes(wanted: Iterable[HostState], switch: ovs.Switch, mtu: int = 0)
             own = replace(value, external_ids={**value.external_ids, **TEMPORARY}) if value.temporary else value
             operations = _port(own, switch, mtu if value.type == "internal" else 0)
         elif isinstance(value, OvsExternalId):
-            keys.add(value.external_id)
+            wanted_keys.add(value.external_id)
             operations = _external_id(value, switch)
         if operations:
             writes.on_switch[value.key] = operations
@@ -96,13 +96,13 @@ def switch_writes(wanted: Iterable[HostState], switch: ovs.Switch, mtu: int = 0)
         if name not in ports and TEMPORARY.items() <= interface.external_ids.items() and (bridge := switch.bridge_of(name)):
             writes.on_switch[f"ovs port {name}"] = [ovs.remove_port(bridge, switch.ports[name].uuid)]
     for mark in switch.external_ids:
-        if mark.startswith(TEMPORARY_KEY) and (key := mark.removeprefix(TEMPORARY_KEY)) not in keys:
+        if mark.startswith(TEMPORARY_PREFIX) and (key := mark.removeprefix(TEMPORARY_PREFIX)) not in wanted_keys:
             writes.on_switch[OvsExternalId(key, "").key] = [ovs.replace_keys("Open_vSwitch", [], "external_ids", (key, mark), {})]
     return writes
 
 
 def _external_id(wanted: OvsExternalId, switch: ovs.Switch) -> list[ovs.Operation]:
-    key, mark = wanted.external_id, TEMPORARY_KEY + wanted.external_id
+    key, mark = wanted.external_id, TEMPORARY_PREFIX + wanted.external_id
     if switch.external_ids.get(key) == wanted.value and (mark in switch.external_ids) == wanted.temporary:
         return []
     entries = {key: wanted.value} | ({mark: "true"} if wanted.temporary else {})
