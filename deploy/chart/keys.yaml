@@ -19,7 +19,7 @@ installMode: {only: full}
 OPENVSWITCH_DIR: ours
 OVN_DIR: ours
 OVN_IPSEC_KEY_DIR: idle
-DISABLE_MODULES_MANAGEMENT: idle
+DISABLE_MODULES_MANAGEMENT: ours
 nameOverride: idle
 fullnameOverride: idle
 HYBRID_DPDK: {only: false}
@@ -303,7 +303,7 @@ ovsOvn:
   affinity: &affinity {use: nodes.affinity}
   nodeSelector: &selector {idle: use nodes.nodeSelector, only: {kubernetes.io/os: linux}}
   updateStrategy: {use: ovs-ovn.updateStrategy, only: {type: RollingUpdate, maxSurge: 1, maxUnavailable: 0}}
-  disableModulesManagement: idle
+  disableModulesManagement: {use: DISABLE_MODULES_MANAGEMENT, only: false}
   ovsDirectory: {use: OPENVSWITCH_DIR}
   ovsIpsecKeysDirectory: idle
   ovnDirectory: {use: OVN_DIR}

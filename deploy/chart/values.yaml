@@ -10,6 +10,7 @@ nodes:
   nodeSelector: {}  # their labels
   tolerations: []  # empty: tolerates every taint
   affinity: {}  # like `affinity` of a Pod
+DISABLE_MODULES_MANAGEMENT: false  # true: the nodes load kernel modules themselves, and ovs-ovn does not get the capability SYS_MODULE
 
 ## The image
 global:
