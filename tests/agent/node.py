@@ -1,4 +1,6 @@
-"""A node for tests: a network namespace with a real ovsdb-server and a real userspace ovs-vswitchd in it.
+"""A node for tests: a network namespace with a real ovsdb-server and a real ovs-vswitchd in it.
+
+Its datapath is the userspace one, unless a test or ``$OVNLOOM_TEST_DATAPATH`` asks for ``system``, the kernel's.
 
 Programs come from PATH, or from the Debian 13 root folder that the sandbox makes (``$OVNLOOM_CACHE/roots/product``).
 """
@@ -63,8 +65,9 @@ def sh(*words: str, check: bool = True) -> str:
 class Node:
     """The processes of one node. *home* is one path inside and outside of the programs' root, *entry* is what ``mounted`` gives."""
 
-    def __init__(self, home: Path, entry: list[str]) -> None:
+    def __init__(self, home: Path, entry: list[str], datapath: str = "") -> None:
         self.home, self._entry = home, entry
+        self.datapath = datapath or os.environ.get("OVNLOOM_TEST_DATAPATH") or "netdev"
         self.processes: dict[str, subprocess.Popen[bytes]] = {}
 
     @property
@@ -96,9 +99,10 @@ class Node:
 
     def start_switch(self) -> None:
         self.spawn("ovs-vswitchd", "ovs-vswitchd", f"--unixctl={self.home}/vswitchd.ctl", self.endpoint)
-        ids = {"system-id": "chassis-1", "ovn-encap-ip": "192.0.2.1", "ovn-encap-type": "geneve", "ovn-bridge-datapath-type": "netdev"}
+        ids = {"system-id": "chassis-1", "ovn-encap-ip": "192.0.2.1", "ovn-encap-type": "geneve"}
+        ids["ovn-bridge-datapath-type"] = self.datapath
         self.vsctl("set", "Open_vSwitch", ".", *(f"external_ids:{key}={value}" for key, value in ids.items()))
-        self.vsctl("--may-exist", "add-br", "br-int", "--", "set", "Bridge", "br-int", "datapath_type=netdev", "fail_mode=secure")
+        self.vsctl("--may-exist", "add-br", "br-int", "--", "set", "Bridge", "br-int", f"datapath_type={self.datapath}", "fail_mode=secure")
 
     def stop(self, name: str) -> None:
         process = self.processes.pop(name)
@@ -126,8 +130,8 @@ def own_network() -> Iterator[None]:
 
 
 @contextmanager
-def node() -> Iterator[Node]:
-    """The calling thread, and what it starts, is on the node until the end. ``eth1`` has the tunnels' address, MTU 1600."""
+def stopped_node(datapath: str = "") -> Iterator[Node]:
+    """A node in the network namespace of the caller, whose programs have not been started."""
     root = root_folder()
     assert root is not None
     home = Path(tempfile.mkdtemp(prefix="ovnloom-node-", dir="/run"))
@@ -135,9 +139,17 @@ def node() -> Iterator[Node]:
         stack.callback(shutil.rmtree, home, ignore_errors=True)
         if root != Path("/"):
             stack.callback(shutil.rmtree, Path(f"{root}{home}"), ignore_errors=True)
-        made = Node(home, stack.enter_context(mounted(root, home)))
-        stack.enter_context(own_network())
+        made = Node(home, stack.enter_context(mounted(root, home)), datapath)
         stack.callback(made.close)
+        if made.datapath == "system":
+            sh("modprobe", "openvswitch")
+        yield made
+
+
+@contextmanager
+def node(datapath: str = "") -> Iterator[Node]:
+    """The calling thread, and what it starts, is on the node until the end. ``eth1`` has the tunnels' address, MTU 1600."""
+    with own_network(), stopped_node(datapath) as made:
         sh("ip", "link", "add", "eth1", "mtu", "1600", "type", "veth", "peer", "name", "wire", "mtu", "1600")
         sh("ip", "address", "add", "192.0.2.1/24", "dev", "eth1")
         sh("ip", "address", "add", "192.0.2.2/24", "dev", "lo")
