@@ -8,6 +8,7 @@ from __future__ import annotations
 import asyncio
 import json
 from collections.abc import Callable
+from contextlib import suppress
 from datetime import UTC, datetime
 
 import msgspec
@@ -26,6 +27,7 @@ log = structlog.get_logger()
 TYPE = "NetworkUnavailable"
 STRATEGIC_MERGE = "application/strategic-merge-patch+json"  # takes conditions by their type
 GRACE_PERIOD = 30.0  # seconds that the network may be down, as while its switch restarts, before the condition becomes True
+LONGEST_MESSAGE = 1000
 
 
 class Condition(msgspec.Struct, frozen=True):
@@ -55,43 +57,49 @@ def without_conditions(node: Node) -> Node:
 
 
 class NetworkCondition:
-    """Keeps the condition of the Node *name* current. *reachable* returns whether pods have a network here. *changes* signals
+    """Keeps the condition of the Node *name* current. *reasons* returns why pods get no network here, if they do not. *changes* signals
     changes of that and of *nodes*.
     """
 
-    def __init__(self, client: Client, nodes: Cache[NodeWithConditions], name: str, reachable: Callable[[], bool], changes: Signal) -> None:
-        self._client, self._nodes, self._name, self._reachable, self._changes = client, nodes, name, reachable, changes
+    def __init__(
+        self, client: Client, nodes: Cache[NodeWithConditions], name: str, reasons: Callable[[], list[str]], changes: Signal
+    ) -> None:
+        self._client, self._nodes, self._name, self._reasons, self._changes = client, nodes, name, reasons, changes
+        self._published = ""
 
     async def run(self) -> None:
         """Runs until cancelled. It does nothing while nothing changes."""
         failures = 0
         while True:
-            if not await self._changes.wait_for(self._unpublished):
-                await asyncio.sleep(GRACE_PERIOD)
-            if (available := self._unpublished()) is None:
+            if await self._changes.wait_for(self._unpublished):
+                with suppress(TimeoutError):
+                    await asyncio.wait_for(self._changes.wait_until(lambda: not self._unpublished()), GRACE_PERIOD)
+                    continue
+            if (reason := self._unpublished()) is None:
                 continue
             try:
-                await self._publish(available)
+                await self._publish(reason)
                 failures = 0
             except ApiError as error:
                 failures += 1
                 log.warning("condition.unpublished", reason=str(error))
                 await asyncio.sleep(backoff.delay(failures, first=0.5, most=30.0))
 
-    def _unpublished(self) -> bool | None:
-        """Whether pods have a network here; ``None`` if the Node's condition says so already."""
+    def _unpublished(self) -> str | None:
+        """Why pods get no network here, or ``""`` if they do; ``None`` if the Node's condition says so already."""
         if (node := self._nodes.get("", self._name)) is None:
             return None
-        available = self._reachable()
-        return available if available != (node.unavailable == "False") else None
+        reason = "; ".join(self._reasons())[:LONGEST_MESSAGE]
+        current = node.unavailable == "True" and reason == self._published if reason else node.unavailable == "False"
+        return None if current else reason
 
-    async def _publish(self, available: bool) -> None:
+    async def _publish(self, reason: str) -> None:
         now = datetime.now(UTC).strftime("%Y-%m-%dT%H:%M:%SZ")
         condition = {
             "type": TYPE,
-            "status": str(not available),
-            "reason": "JoinSubnetGatewayReachable" if available else "JoinSubnetGatewayUnreachable",
-            "message": "the node's port ovn0 has its flows" if available else "the node's port ovn0 does not work; see the agent's /readyz",
+            "status": str(bool(reason)),
+            "reason": "JoinSubnetGatewayUnreachable" if reason else "JoinSubnetGatewayReachable",
+            "message": reason or "the node's port ovn0 has its flows",
             "lastHeartbeatTime": now,
             "lastTransitionTime": now,
         }
@@ -99,4 +107,5 @@ class NetworkCondition:
         path = NODES.path(name=self._name, subresource="status")
         answer = await self._client.request("PATCH", path, body=body, content_type=STRATEGIC_MERGE)
         self._nodes.upsert(decode(self._nodes.kind, answer))
-        log.info("condition.published", available=available)
+        self._published = reason
+        log.info("condition.published", available=not reason, reason=reason)

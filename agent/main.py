@@ -18,6 +18,7 @@ from ovnloom.agent import conflist, ovs, server
 from ovnloom.agent.attach import Attaching
 from ovnloom.agent.attachment import PublishedAttachment
 from ovnloom.agent.cni import CniHandler
+from ovnloom.agent.cni_findings import CniFindings
 from ovnloom.agent.condition import NODES_WITH_CONDITIONS, NetworkCondition, NodeWithConditions, without_conditions
 from ovnloom.agent.gateways import Gateways
 from ovnloom.agent.host import Host
@@ -73,6 +74,8 @@ class Options:
     has its network without it, but the agent's pod is not Ready, so that an upgrade stops here.
 
     *non_primary*: another CNI plugin makes the pods' ``eth0``, and the node's own network is not ours.
+
+    *findings*: the file in which ``install-cni`` says whether the container runtime can start pods; empty: nobody checks.
     """
 
     node_name: str
@@ -88,6 +91,7 @@ class Options:
     timeout: float = 200.0
     left_out: tuple[str, ...] = ()
     non_primary: bool = False
+    findings: str = ""
 
 
 START_TIMEOUT = 30.0  # seconds that the agent waits at its start for packages, and for kinds that only plugins read
@@ -130,6 +134,7 @@ class Agent:
             may_want_nothing=lambda: options.non_primary and self._synced and self.nodes.get("", options.node_name) is not None,
         )
         self.objects = Signal()
+        self._findings = CniFindings(options.findings, self.host.changes.changed)
         self._metrics = CniMetrics(name)
         self._plugin_metrics = PluginMetrics(plugins, self._view)
         process_metrics.observe(self.client)
@@ -192,6 +197,7 @@ class Agent:
     def _not_ready(self) -> list[str]:
         return [
             *self.unready(),
+            *self._findings.unready,
             *self.node_state.package_errors,
             *self.host.package_errors,
             *self._options.left_out,
@@ -301,7 +307,7 @@ class Agent:
     async def _ask_api(self) -> None:
         """Raises ``OSError`` if the API server does not answer. Any answer is one."""
         try:
-            await self.client.request("GET", "/version", within=5.0)
+            await self.client.request("GET", "/version", within=120.0)
         except ApiError as error:
             if not error.status:
                 raise OSError(str(error)) from error
@@ -331,12 +337,13 @@ class Agent:
             for reflector in reflectors:
                 tasks.create_task(reflector.run())
             tasks.create_task(self.host.run())
+            tasks.create_task(self._findings.run())
             tasks.create_task(self.uplinks.run())
             tasks.create_task(RaGuard(self.switch).run())
             tasks.create_task(NodeAnnotations(self.client, self.nodes, self._options.node_name, self.switch, self.host, self.objects).run())
             self.host.changes.listen(self.objects.changed)
             if not self._options.non_primary:  # else the first plugin says it
-                tasks.create_task(NetworkCondition(self.client, self.nodes, self._options.node_name, self._reachable, self.objects).run())
+                tasks.create_task(NetworkCondition(self.client, self.nodes, self._options.node_name, self._unavailable, self.objects).run())
             await asyncio.gather(*(reflector.synced() for reflector in reflectors))
             await self._wait_for_plugin_kinds(tasks)
             self._synced = True
@@ -353,7 +360,7 @@ class Agent:
             self._bound = True
             self.host.changed()
             log.info("agent.serving", socket=self._options.cni_socket)
-            await self.host.changes.wait_for(lambda: None if self.unready() else True)
+            await self.host.changes.wait_until(lambda: not self.unready() and not self._findings.unready)
             written = await self._offer_network()
             log.info("agent.ready", mtu=self.host.mtu, configuration_written=written)
 
@@ -410,10 +417,14 @@ class Agent:
         if waiting:
             await asyncio.wait(waiting, timeout=START_TIMEOUT)
 
-    def _reachable(self) -> bool:
-        """Whether the node's own port works: then pods' ports do."""
+    def _unavailable(self) -> list[str]:
+        """Why new pods get no network here. If the node's own port works, pods' ports do."""
+        if reasons := self._findings.errors or list(self.host.problems):
+            return reasons
         port = self.switch.interfaces.get(NODE_LINK)
-        return self._synced and self.host.ready and port is not None and port.external_ids.get("ovn-installed") == "true"
+        if self._synced and port is not None and port.external_ids.get("ovn-installed") == "true":
+            return []
+        return [f"the node's port {NODE_LINK} has no flows: see the log of ovs-ovn on this node"]
 
 
 async def run(config: Config, **options: Any) -> None:

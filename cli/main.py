@@ -151,6 +151,9 @@ def agent(
     conf_priority: Annotated[
         str, typer.Option(help="Prefix of our configuration file there. The runtime uses the first file in alphabetical order.")
     ] = "01",
+    cni_findings: Annotated[
+        str, typer.Option(envvar="CNI_FINDINGS", help="File in which install-cni says whether the container runtime can start pods.")
+    ] = "",
     bind_local_ip: BindLocalIp = False,
     secure_serving: SecureServing = False,
     log_level: LogLevel = "info",
@@ -167,7 +170,7 @@ def agent(
         raise ConfigError([f"--conf-priority: {conf_priority[:20]!r} must be digits, such as 01"])
     sockets = {"cni_socket": cni_socket, "ovs_socket": ovs}
     reached = {"port": port, "addresses": own_addresses(bind_local_ip), "secure": secure_serving}
-    files = {"conf_dir": conf_dir, "conf_priority": conf_priority}
+    files = {"conf_dir": conf_dir, "conf_priority": conf_priority, "findings": cni_findings}
     # of ovs-ovn, see certificate.sh
     certificate_times.observe({"node": "/run/ovn/node.crt", "nodes-authority": "/run/ovn/node-ca.crt"})
     run_until_signal(daemon.run(settings, node_name=node, kubeconfig=kubeconfig, mtu=mtu, **files, **sockets, **reached))

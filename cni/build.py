@@ -1,6 +1,6 @@
-"""Builds the CNI plugin of ``shim.c`` for the machines Kubernetes nodes are: static, with the compiler of PyPI's ``ziglang``.
+"""Builds ``shim.c`` and ``launcher.c`` for the machines Kubernetes nodes are: static, with the compiler of PyPI's ``ziglang``.
 
-``python -m ovnloom.cni.build OUT_DIR`` writes ``OUT_DIR/kube-ovn-amd64`` and ``OUT_DIR/kube-ovn-arm64``. Equal sources and
+``python -m ovnloom.cni.build OUT_DIR`` writes ``kube-ovn-<arch>`` and ``launcher-<arch>`` there, for amd64 and arm64. Equal sources and
 an equal compiler give equal bytes. What was built once is taken from ``${OVNLOOM_CACHE:-~/.cache/ovnloom}/cni/``.
 """
 
@@ -20,6 +20,7 @@ from importlib.metadata import PackageNotFoundError, version
 from pathlib import Path
 
 SOURCE = Path(__file__).parent / "shim.c"
+LAUNCHER = Path(__file__).parent / "launcher.c"
 TARGETS = {"amd64": "x86_64-linux-musl", "arm64": "aarch64-linux-musl"}  # by the names container images use
 FLAGS = ("-static", "-Os", "-s", "-std=c11", "-Wall", "-Wextra", "-Werror")
 
@@ -37,6 +38,15 @@ def binary(arch: str, *defines: str) -> Path:
 
     *defines* are macros of the source (``NAME=VALUE``). Raises BuildError.
     """
+    return _cached(SOURCE, "kube-ovn", arch, defines)
+
+
+def launcher(arch: str) -> Path:
+    """The same for the program that runs the reference plugins on a node."""
+    return _cached(LAUNCHER, "launcher", arch, ())
+
+
+def _cached(source: Path, name: str, arch: str, defines: Iterable[str]) -> Path:
     if arch not in TARGETS:
         raise BuildError(f"no architecture {arch!r}: the plugin is built for {' and '.join(TARGETS)}")
     try:
@@ -44,13 +54,13 @@ def binary(arch: str, *defines: str) -> Path:
     except PackageNotFoundError:
         raise BuildError("the compiler is missing: pip install ziglang") from None
     flags = [*FLAGS, *(f"-D{define}" for define in defines)]
-    key = hashlib.sha256("\0".join([compiler, TARGETS[arch], *flags]).encode() + SOURCE.read_bytes()).hexdigest()[:20]
-    target = cache_folder() / "cni" / key / f"kube-ovn-{arch}"
+    key = hashlib.sha256("\0".join([compiler, TARGETS[arch], *flags]).encode() + source.read_bytes()).hexdigest()[:20]
+    target = cache_folder() / "cni" / key / f"{name}-{arch}"
     if not target.exists():
         target.parent.mkdir(parents=True, exist_ok=True)
         with tempfile.TemporaryDirectory(dir=target.parent) as scratch:
             output = Path(scratch) / target.name
-            _compile(TARGETS[arch], flags, output)
+            _compile(source, TARGETS[arch], flags, output)
             output.replace(target)  # another build may do the same at the same time
     return target
 
@@ -81,28 +91,31 @@ def _link(source: str, target: str) -> None:
         shutil.copy2(source, target)
 
 
-def _compile(target: str, flags: list[str], output: Path) -> None:
+def _compile(source: Path, target: str, flags: list[str], output: Path) -> None:
     result = subprocess.run(
-        [sys.executable, "-m", "ziglang", "cc", "-target", target, *flags, SOURCE.name, "-o", str(output)],
-        cwd=SOURCE.parent,  # no path of this machine may come into the binary
+        [sys.executable, "-m", "ziglang", "cc", "-target", target, *flags, source.name, "-o", str(output)],
+        cwd=source.parent,  # no path of this machine may come into the binary
         env=os.environ | environment(cache_folder()),
         capture_output=True,
         text=True,
         check=False,
     )
     if result.returncode:
-        raise BuildError(f"{SOURCE.name} does not compile for {target}:\n{result.stderr}")
+        raise BuildError(f"{source.name} does not compile for {target}:\n{result.stderr}")
 
 
 def build(out: Path, architectures: Iterable[str] = TARGETS) -> dict[str, Path]:
-    """Writes ``kube-ovn-<arch>`` for each of *architectures* into *out*; the paths by architecture. Raises BuildError."""
+    """Writes both programs for each of *architectures* into *out*; the paths of the plugin by architecture. Raises BuildError."""
     out.mkdir(parents=True, exist_ok=True)
-    return {arch: Path(shutil.copy(binary(arch), out / f"kube-ovn-{arch}")) for arch in architectures}
+    built = {arch: Path(shutil.copy(binary(arch), out)) for arch in architectures}
+    for arch in built:
+        shutil.copy(launcher(arch), out)
+    return built
 
 
 def main() -> None:
     parser = argparse.ArgumentParser(description="Builds the CNI plugin kube-ovn for amd64 and arm64.")
-    parser.add_argument("out", type=Path, metavar="OUT_DIR", help="where kube-ovn-amd64 and kube-ovn-arm64 go")
+    parser.add_argument("out", type=Path, metavar="OUT_DIR", help="where the programs go")
     parser.add_argument("arch", nargs="*", help="amd64 or arm64; both if there is none")
     arguments = parser.parse_args()
     try:

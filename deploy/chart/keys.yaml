@@ -184,6 +184,7 @@ debug:
 cni_conf:
   CNI_CONF_DIR: ours
   CNI_BIN_DIR: ours
+  ASK_RUNTIME: ours
   CNI_CONFIG_PRIORITY: ours
   MOUNT_CNI_CONF_DIR: {use: cni_conf.CNI_CONF_DIR}
   CNI_CONF_FILE: idle

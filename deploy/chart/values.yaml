@@ -108,7 +108,8 @@ log_conf:
   LOG_DIR: /var/log  # logs of OVN and Open vSwitch, in the folders ovn/ and openvswitch/; kubectl logs shows them too; empty: no files
 cni_conf:
   CNI_CONF_DIR: /etc/cni/net.d  # where the container runtime looks for CNI configurations
-  CNI_BIN_DIR: /opt/cni/bin  # where it looks for CNI plugins
+  CNI_BIN_DIR: /opt/cni/bin  # where CNI plugins are installed
+  ASK_RUNTIME: true  # also install them where containerd says it looks, and check the node; false: install-cni gets CNI_BIN_DIR only, not the node's root folder
   CNI_CONFIG_PRIORITY: "01"  # the prefix of 01-kube-ovn.conflist; the runtime uses the first file by name
   NON_PRIMARY_CNI: false  # true: another CNI plugin creates eth0 of Pods, and ovnloom only further interfaces
 
@@ -119,7 +120,7 @@ ovn-central:
   logLevel: info  # for all its programs, including OVN and Open vSwitch
 ovs-ovn:
   updateStrategy:
-    type: RollingUpdate  # one node after another, whose Pods pause for a second or two; OnDelete: a node when you delete its Pod
+    type: RollingUpdate  # one node after another: the new Pod takes over from the old one; OnDelete: a node when you delete its Pod
     maxUnavailable: 1  # how many nodes at a time, as a number or a share like 10%
   privileged: false  # true: all rights on the node, in case the switch needs them there; with DATAPATH_TYPE netdev it always has them
   requests: {cpu: 200m, memory: 200Mi}

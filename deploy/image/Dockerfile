@@ -12,7 +12,8 @@ COPY deploy/image/packages.txt /usr/share/ovnloom/packages.txt
 # A base that was made from the same list (the sandbox's) has them: then nothing is fetched.
 RUN packages=$(sed 's/#.*//' /usr/share/ovnloom/packages.txt) \
  && if ! dpkg-query -W $packages >/dev/null 2>&1; then \
-      apt-get update && apt-get install -y --no-install-recommends $packages && rm -rf /var/lib/apt/lists/*; \
+      apt-get update && apt-get install -y --no-install-recommends $packages && rm -rf /var/lib/apt/lists/* \
+      && find /usr/lib/cni -type f ! -name loopback ! -name portmap ! -name macvlan ! -name ipvlan -delete; \
     fi
 
 FROM base AS dependencies

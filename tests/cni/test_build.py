@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import shutil
 import struct
+from collections.abc import Callable
 from pathlib import Path
 
 import pytest
@@ -27,8 +28,9 @@ def cache(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
 
 
 @pytest.mark.parametrize("arch", build.TARGETS)
-def test_a_static_binary_of_the_machine(arch: str) -> None:
-    data = build.binary(arch).read_bytes()
+@pytest.mark.parametrize("program", [build.binary, build.launcher])
+def test_a_static_binary_of_the_machine(program: Callable[[str], Path], arch: str) -> None:
+    data = program(arch).read_bytes()
     assert data[:7] == b"\x7fELF\x02\x01\x01"
     kind, machine = struct.unpack_from("<HH", data, 16)
     assert (kind, machine) == (2, MACHINES[arch])  # ET_EXEC
@@ -44,7 +46,7 @@ def test_equal_source_gives_equal_bytes_wherever_it_lies(cache: Path, tmp_path: 
     (tmp_path / "elsewhere").mkdir()
     monkeypatch.setattr(build, "SOURCE", Path(shutil.copy(build.SOURCE, tmp_path / "elsewhere")))
     assert {arch: path.read_bytes() for arch, path in build.build(tmp_path / "there").items()} == here
-    assert {path.name for path in (tmp_path / "there").iterdir()} == {"kube-ovn-amd64", "kube-ovn-arm64"}
+    assert {path.name for path in (tmp_path / "there").iterdir()} == {"kube-ovn-amd64", "kube-ovn-arm64", "launcher-amd64", "launcher-arm64"}
     assert all(path.stat().st_mode & 0o111 == 0o111 for path in (tmp_path / "there").iterdir())
 
 

@@ -64,7 +64,7 @@ def installed(cluster: Cluster, tmp_path_factory: pytest.TempPathFactory) -> Ite
     for block in repository.blocks(PARTS[""], "sh"):
         if not all(ELSEWHERE.match(line) for line in block.splitlines()):
             run(cluster, block, folder)
-    assert {path.name for path in (folder / "build/cni").iterdir()} == {"kube-ovn-amd64", "kube-ovn-arm64"}  # for the Dockerfile
+    assert {path.name for path in (folder / "build/cni").iterdir()} >= {"kube-ovn-amd64", "kube-ovn-arm64"}  # for the Dockerfile
     yield cluster
 
 

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import os
 import subprocess
+import sys
 from pathlib import Path
 
 import pytest
@@ -60,6 +61,7 @@ def folders(tmp_path: Path) -> tuple[Path, Path]:
 
 def install(source: Path, target: Path) -> subprocess.CompletedProcess[str]:
     environment = {**os.environ, "CNI_SOURCE": str(source), "CNI_BIN_DIR": str(target)}
+    environment["PATH"] = f"{Path(sys.executable).parent}:{os.environ['PATH']}"
     return subprocess.run([str(SCRIPTS / "install-cni.sh")], env=environment, capture_output=True, text=True, check=False)
 
 

@@ -171,6 +171,62 @@ imagePullPolicy: {{ .Values.image.pullPolicy }}
 - {name: PYTHONUNBUFFERED, value: "1"}
 {{- end }}
 
+{{/* Not empty if install-cni asks the container runtime for its folders. With --reuse-values the value may be missing. */}}
+{{- define "ovnloom.askRuntime" -}}
+{{- if ne (toString .Values.cni_conf.ASK_RUNTIME) "false" }}true{{ end -}}
+{{- end }}
+
+{{/* For install-cni.sh, in a container that has the node's root folder at /node. */}}
+{{- define "ovnloom.cniVariables" -}}
+- {name: NODE_ROOT, value: /node}
+- {name: CNI_BIN_DIR, value: {{ quote .Values.cni_conf.CNI_BIN_DIR }}}
+- {name: CNI_CONF_DIR, value: {{ quote .Values.cni_conf.CNI_CONF_DIR }}}
+- name: POD_UID
+  valueFrom: {fieldRef: {fieldPath: metadata.uid}}
+{{- end }}
+
+{{/* The init container of the clean-up that undoes install-cni. It needs the volume cni-conf, and ovnloom.cniVolume. */}}
+{{- define "ovnloom.removeCni" -}}
+- name: remove-cni
+  {{- include "ovnloom.containerImage" . | nindent 2 }}
+  command: [/kube-ovn/install-cni.sh, --remove]
+  securityContext:
+    {{- include "ovnloom.cniRights" . | nindent 4 }}
+  {{- if include "ovnloom.askRuntime" . }}
+  env:
+    {{- include "ovnloom.cniVariables" . | nindent 4 }}
+  volumeMounts:
+    - {name: node-root, mountPath: /node, mountPropagation: HostToContainer}
+  {{- else }}
+  volumeMounts:
+    - {name: cni-bin, mountPath: /opt/cni/bin}
+    - {name: cni-conf, mountPath: /etc/cni/net.d, readOnly: true}
+  {{- end }}
+{{- end }}
+
+{{- define "ovnloom.cniRights" -}}
+runAsUser: 0
+readOnlyRootFilesystem: true
+allowPrivilegeEscalation: false
+seLinuxOptions: {type: spc_t}  # it writes folders of the node
+capabilities:
+  drop: [ALL]
+  add:
+    - DAC_OVERRIDE  # Kubespray gives the folder to the user kube
+    {{- if include "ovnloom.askRuntime" . }}
+    - SYS_CHROOT  # to see the folders as the container runtime does
+    {{- end }}
+{{- end }}
+
+{{/* The root folder always exists, while a folder of a read-only file system cannot be created and would stop the pod. */}}
+{{- define "ovnloom.cniVolume" -}}
+{{- if include "ovnloom.askRuntime" . -}}
+- {name: node-root, hostPath: {path: /, type: Directory}}
+{{- else -}}
+- {name: cni-bin, hostPath: {path: {{ .Values.cni_conf.CNI_BIN_DIR }}, type: DirectoryOrCreate}}
+{{- end -}}
+{{- end }}
+
 {{/* securityContext of a container that needs no rights on its node. */}}
 {{- define "ovnloom.unprivileged" -}}
 runAsNonRoot: true

@@ -88,7 +88,6 @@ spec:
             privileged: true  # taps, the kernel's datapath, the node's folders
           volumeMounts:
             - {name: cni-conf, mountPath: /host/cni-conf}
-            - {name: cni-bin, mountPath: /host/cni-bin}
             - {name: openvswitch, mountPath: /host/openvswitch}
             - {name: ovn, mountPath: /host/ovn}
             - {name: run-openvswitch, mountPath: /host/run-openvswitch}
@@ -97,6 +96,7 @@ spec:
             - {name: dbus, mountPath: /run/dbus}
             - {name: networkd, mountPath: /run/systemd/network}
             {{- include "ovnloom.logMounts" (list . "openvswitch" "ovn") | replace "mountPath: /var/log/" "mountPath: /host/log-" | nindent 12 }}
+        {{- include "ovnloom.removeCni" . | nindent 8 }}
       containers:
         - name: done
           {{- include "ovnloom.containerImage" . | nindent 10 }}
@@ -107,7 +107,7 @@ spec:
             capabilities: {drop: [ALL]}
       volumes:
         - {name: cni-conf, hostPath: {path: {{ .Values.cni_conf.CNI_CONF_DIR }}, type: DirectoryOrCreate}}
-        - {name: cni-bin, hostPath: {path: {{ .Values.cni_conf.CNI_BIN_DIR }}, type: DirectoryOrCreate}}
+        {{- include "ovnloom.cniVolume" . | nindent 8 }}
         - {name: openvswitch, hostPath: {path: {{ .Values.OPENVSWITCH_DIR }}, type: DirectoryOrCreate}}
         - {name: ovn, hostPath: {path: {{ .Values.OVN_DIR }}, type: DirectoryOrCreate}}
         - {name: run-openvswitch, hostPath: {path: /run/openvswitch, type: DirectoryOrCreate}}

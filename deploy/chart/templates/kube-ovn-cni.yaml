@@ -1,4 +1,6 @@
 {{- $encryption := include "ovnloom.enabled" (list . "encryption") }}
+{{- $ask := include "ovnloom.askRuntime" . }}
+{{- $priority := .Values.cni_conf.CNI_CONFIG_PRIORITY | default "01" | toString }}
 apiVersion: apps/v1
 kind: DaemonSet
 metadata:
@@ -31,14 +33,23 @@ spec:
           {{- include "ovnloom.containerImage" . | nindent 10 }}
           command: [/kube-ovn/install-cni.sh]
           securityContext:
-            runAsUser: 0
-            readOnlyRootFilesystem: true
-            allowPrivilegeEscalation: false
-            capabilities: {drop: [ALL]}
+            {{- include "ovnloom.cniRights" . | nindent 12 }}
           resources:
             requests: {cpu: 10m, memory: 16Mi}
+          {{- if $ask }}
+          restartPolicy: Always  # it stays beside the agent, and follows changes of the node
+          env:
+            {{- include "ovnloom.cniVariables" . | nindent 12 }}
+            - {name: CNI_CONFIG_PRIORITY, value: {{ quote $priority }}}
+            - {name: NON_PRIMARY_CNI, value: {{ .Values.cni_conf.NON_PRIMARY_CNI | default false | quote }}}
+            - {name: CNI_FINDINGS, value: /run/install-cni/findings.json}
+          volumeMounts:
+            - {name: node-root, mountPath: /node, mountPropagation: HostToContainer}
+            - {name: findings, mountPath: /run/install-cni}
+          {{- else }}
           volumeMounts:
             - {name: cni-bin, mountPath: /opt/cni/bin}
+          {{- end }}
         {{- include "ovnloom.packageTools" . | nindent 8 }}
       containers:
         - name: cni-server
@@ -53,7 +64,6 @@ spec:
             {{- with .Values.networking.MTU }}
             - --mtu={{ int . }}
             {{- end }}
-            {{- $priority := .Values.cni_conf.CNI_CONFIG_PRIORITY | default "01" | toString }}
             {{- if ne $priority "01" }}
             - --conf-priority={{ $priority }}
             {{- end }}
@@ -62,30 +72,39 @@ spec:
             readOnlyRootFilesystem: true
             allowPrivilegeEscalation: false
             appArmorProfile: {type: Unconfined}  # the default profile forbids mount(2), by which sysctls become writable
+            seLinuxOptions: {type: spc_t}  # for the same, and for the folders of the node
             capabilities:
               drop: [ALL]
               add:
                 - NET_ADMIN  # links, addresses, routes, nftables
                 - NET_RAW  # gateway check: ARP and ICMP
                 - SYS_ADMIN  # setns(2) into a pod's network namespace
+                - DAC_OVERRIDE  # Kubespray gives CNI_CONF_DIR to the user kube, Kube-OVN /run/openvswitch to nobody
           env:
             {{- include "ovnloom.podVariables" . | nindent 12 }}
             {{- include "ovnloom.logLevel" (list . "kube-ovn-cni") | nindent 12 }}
             {{- include "ovnloom.packageVariable" . | nindent 12 }}
+            {{- if $ask }}
+            - {name: CNI_FINDINGS, value: /run/install-cni/findings.json}
+            {{- end }}
             {{- if $encryption }}
             - {name: ENCRYPTION, value: "true"}  # without it, start-agent.sh removes what the plugin has set up
             {{- end }}
           ports:
             - {name: health, containerPort: 10665, protocol: TCP}
+          startupProbe:  # a starved node may take minutes to load Python
+            httpGet: {path: /healthz, port: 10665{{- if .Values.func.SECURE_SERVING }}, scheme: HTTPS{{ end }}}
+            periodSeconds: 2
+            timeoutSeconds: 10
+            failureThreshold: 450
           readinessProbe:
             httpGet: {path: /readyz, port: 10665{{- if .Values.func.SECURE_SERVING }}, scheme: HTTPS{{ end }}}
             periodSeconds: 3
-            timeoutSeconds: 5
+            timeoutSeconds: 10
           livenessProbe:
             httpGet: {path: /healthz, port: 10665{{- if .Values.func.SECURE_SERVING }}, scheme: HTTPS{{ end }}}
-            initialDelaySeconds: 30
-            periodSeconds: 15
-            timeoutSeconds: 10
+            periodSeconds: 30
+            timeoutSeconds: 25
             failureThreshold: 5
           resources:
             requests: {{ toYaml (index .Values "kube-ovn-cni").requests | nindent 14 }}
@@ -101,6 +120,9 @@ spec:
             - {name: dbus, mountPath: /run/dbus}
             - {name: networkd, mountPath: /run/systemd/network}
             - {name: tmp, mountPath: /tmp}
+            {{- if $ask }}
+            - {name: findings, mountPath: /run/install-cni, readOnly: true}
+            {{- end }}
             {{- if $encryption }}
             - {name: certificate, mountPath: /etc/openvswitch, readOnly: true}
             - {name: wireguard, mountPath: /run/wireguard}
@@ -111,7 +133,10 @@ spec:
         {{- include "ovnloom.packageContainers" (dict "root" . "stay" true) | nindent 8 }}
       volumes:
         - {name: config, configMap: {name: ovnloom-config}}
-        - {name: cni-bin, hostPath: {path: {{ .Values.cni_conf.CNI_BIN_DIR }}, type: DirectoryOrCreate}}
+        {{- include "ovnloom.cniVolume" . | nindent 8 }}
+        {{- if $ask }}
+        - {name: findings, emptyDir: {medium: Memory}}
+        {{- end }}
         - {name: cni-conf, hostPath: {path: {{ .Values.cni_conf.CNI_CONF_DIR }}, type: DirectoryOrCreate}}
         - {name: run-openvswitch, hostPath: {path: /run/openvswitch, type: DirectoryOrCreate}}
         - {name: run-ovn, hostPath: {path: /run/ovn, type: DirectoryOrCreate}}
