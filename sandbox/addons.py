@@ -12,7 +12,7 @@ from functools import partial
 from importlib import resources
 from pathlib import Path
 
-from ovnloom.sandbox import build, golang, images, roots, store
+from ovnloom.sandbox import build, golang, images, roots, store, supply
 from ovnloom.sandbox.container import Machine
 from ovnloom.sandbox.paths import Cache, key_of, key_of_files
 from ovnloom.sandbox.plan import Plan
@@ -93,9 +93,9 @@ def load(plan: Plan, archives: list[Path]) -> None:
 
 def _built(cache: Cache, module: golang.Module, name: str) -> Path:
     """Builds *module* unless it is there; the folder of the Go module *name*."""
-    tools = golang.Toolchain(cache, build.fresh_log(cache, f"go-{module.name}"))
+    tools = golang.Toolchain(cache, build.fresh_log(cache, f"programs-{module.name}"))
     tools.prepare()
-    golang.build_module(cache, module, tools)
+    supply.programs(cache, module)
     tools.go(module.folder, "mod", "download", name)
     return Path(tools.go(module.folder, "list", "-mod=readonly", "-m", "-f", "{{.Dir}}", name, logged=False).strip())
 

@@ -9,6 +9,7 @@ from ovnloom.sandbox import build, cluster, install, product, teardown
 from ovnloom.sandbox.command import CommandFailed
 from ovnloom.sandbox.plan import NAME, BadPlan, Options, Plan, load_plan
 from ovnloom.sandbox.progress import Board
+from ovnloom.sandbox.supply import Origin
 
 
 @dataclass(frozen=True, slots=True)
@@ -44,8 +45,8 @@ def healthy(plan: Plan, *, bare: bool) -> bool:
     return {node.name for node in present} == set(plan.nodes) and all(node.container and (bare or node.ready) for node in present)
 
 
-def up(plan: Plan, board: Board, *, install_packages: bool, bare: bool, released: bool = False) -> bool:
-    """Brings the bed up with the present code. Returns False when it was up already. *released*: see ``build_all``.
+def up(plan: Plan, board: Board, *, install_packages: bool, bare: bool, origin: Origin = "packages") -> bool:
+    """Brings the bed up with the present code. Returns False when it was up already. *origin*: see ``build_all``.
 
     Raises ``BadPlan`` when a healthy bed of that name has other options.
     """
@@ -53,12 +54,12 @@ def up(plan: Plan, board: Board, *, install_packages: bool, bare: bool, released
     with plan.cache.lock(f"bed-{plan.name}"):
         saved = load_plan(plan.cache, plan.name)
         if saved and healthy(saved[0], bare=bare or saved[1].get("bare") == "yes"):
-            return refresh(plan, *saved, board, install_packages=install_packages, bare=bare, released=released)
+            return refresh(plan, *saved, board, install_packages=install_packages, bare=bare, origin=origin)
         check_neighbour(plan)
         left = teardown.down(plan)
         if left:
             raise CommandFailed(["down"], 1, f"the old bed does not go away: {left}")
-        build.build_all(plan, board, install=install_packages, with_product=not bare, released=released)
+        build.build_all(plan, board, install=install_packages, with_product=not bare, origin=origin)
         cluster.boot_bare(plan, board)
         facts = {"bare": "yes" if bare else "no"}
         plan.save(facts)
@@ -80,14 +81,14 @@ def check_neighbour(plan: Plan) -> None:
         raise BadPlan(f"--beside {name}: that bed is wired to another one already, and there are addresses for two only")
 
 
-def refresh(plan: Plan, saved: Plan, facts: dict[str, str], board: Board, *, install_packages: bool, bare: bool, released: bool) -> bool:
+def refresh(plan: Plan, saved: Plan, facts: dict[str, str], board: Board, *, install_packages: bool, bare: bool, origin: Origin) -> bool:
     """A healthy bed: nothing to do, unless the code or the chart changed since."""
     was_bare = facts.get("bare") == "yes"
     if saved.options != plan.options or was_bare != bare:
         raise BadPlan(f"the bed {plan.name!r} runs with {describe(saved.options, was_bare)}; run down first, or give another --name")
     if bare or (facts.get("code") == product.context_key() and facts.get("chart") == install.chart_key(saved)):
         return False
-    build.build_all(plan, board, install=install_packages, released=released)
+    build.build_all(plan, board, install=install_packages, origin=origin)
     plan.save(facts | install.upgrade(saved, board))
     return True
 

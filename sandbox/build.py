@@ -6,22 +6,23 @@ from collections.abc import Sequence
 from functools import partial
 from pathlib import Path
 
-from ovnloom.sandbox import download, golang, host, images, product, roots, store
+from ovnloom.sandbox import golang, host, images, product, roots, store, supply
 from ovnloom.sandbox.paths import Cache
 from ovnloom.sandbox.plan import Plan
 from ovnloom.sandbox.progress import Board, Step, run_steps
+from ovnloom.sandbox.supply import Origin, Supply
 
 # About what each Go module puts out while it is built from nothing: lines of `go build -v`, for the bars.
 COMPILED = {"etcd": 460, "kubernetes": 2000, "agnhost": 150, "helm": 1000, "coredns": 2300, "suite": 150}
 
 
-def build_all(plan: Plan, board: Board, *, install: bool, with_product: bool = True, released: bool = False) -> None:
-    """Makes what a bed needs and is missing. *released*: programs that others publish are downloaded, not built.
+def build_all(plan: Plan, board: Board, *, install: bool, with_product: bool = True, origin: Origin = "packages") -> None:
+    """Makes what a bed needs and is missing. *origin*: where Kubernetes, etcd and Helm come from.
 
     Raises ``NotReady``, ``NotPublished`` or ``CommandFailed``; nothing half-made is ever used.
     """
     cache = plan.cache
-    build_base(cache, board, install=install, released=released)
+    build_base(cache, board, install=install, origin=origin)
     with cache.lock("build"):
         log = fresh_log(cache, "images")
         if any(not images.support_archive(cache, image).exists() for image in images.support_images()):
@@ -37,14 +38,14 @@ def build_all(plan: Plan, board: Board, *, install: bool, with_product: bool = T
 def complete(cache: Cache) -> bool:
     """Whether a bare bed could boot at once."""
     wanted = [roots.node_root(), roots.product_root()]
-    return all(root.ready(cache) for root in wanted) and all(module.path(cache).exists() for module in golang.modules())
+    return all(root.ready(cache) for root in wanted) and all(supply.choose(cache, module).path.exists() for module in golang.modules())
 
 
-def build_base(cache: Cache, board: Board, *, install: bool, released: bool = False) -> None:
+def build_base(cache: Cache, board: Board, *, install: bool, origin: Origin = "packages") -> None:
     """Programs and Debian folders alone: what tests need that start no bed."""
     host.require(board, install=install)
     with cache.lock("build"):
-        run_steps(board, base_steps(cache, released=released))
+        run_steps(board, base_steps(cache, origin=origin))
 
 
 def build_for_tests(cache: Cache, board: Board) -> None:
@@ -58,7 +59,7 @@ def build_suite(cache: Cache, board: Board) -> None:
     module = golang.suite()
     with cache.lock("build"):
         if not module.path(cache).exists():
-            run_steps(board, [go_step(cache, module)])
+            run_steps(board, [supply_step(cache, supply.choose(cache, module))])
         for image in images.suite_images():
             images.write_archive(cache, image, images.suite_archive(cache, image))
 
@@ -81,10 +82,10 @@ def fresh_log(cache: Cache, name: str) -> Path:
     return log
 
 
-def base_steps(cache: Cache, *, released: bool = False) -> list[Step]:
+def base_steps(cache: Cache, *, origin: Origin = "packages") -> list[Step]:
     """The steps of what is missing: Debian folders beside the Go programs, which mostly wait for the network in turn."""
     steps = root_steps(cache, [roots.node_root()] + ([roots.product_root()] if product.exists() else []))
-    steps += program_steps(cache, released=released)
+    steps += program_steps(cache, origin)
     if not (cache.images / "pause").exists():
         log = fresh_log(cache, "pause")
         steps.append(Step("pause", partial(images.build_pause, cache, log), log=log))
@@ -102,35 +103,27 @@ def root_steps(cache: Cache, wanted: Sequence[roots.Root]) -> list[Step]:
     return steps
 
 
-def program_steps(cache: Cache, *, released: bool) -> list[Step]:
-    modules = golang.modules()
-    missing = [module for module in modules if not module.path(cache).exists()]
+def program_steps(cache: Cache, origin: Origin = "packages") -> list[Step]:
+    chosen = [supply.choose(cache, module, origin) for module in golang.modules()]
+    missing = [one for one in chosen if not one.path.exists()]
     if not missing:
-        golang.assemble(cache, modules)
+        supply.assemble(cache, chosen)
         return []
     steps: list[Step] = []
-    if released:
-        published = [module for module in missing if download.releases(module.name)]
-        steps = [Step(f"released programs of {module.name}", partial(download.download_module, cache, module)) for module in published]
-        missing = [module for module in missing if module not in published]
-    downloads = tuple(step.name for step in steps)
-    before: tuple[str, ...] = ()
-    if missing and golang.host_go() is None:
-        log = fresh_log(cache, "root-golang")
-        root = golang.Toolchain(cache, log)
-        before = ("Debian folder golang",)
-        steps.append(Step(before[0], root.prepare, log=log))
-    for module in missing:
-        steps.append(go_step(cache, module, needs=before))
-        before = (steps[-1].name,)  # one compiler at a time: each uses all CPUs
-    steps.append(Step("programs together", partial(golang.assemble, cache, modules), needs=(*downloads, *before)))
-    return steps
+    for one in missing:
+        if one.origin == "source":  # one compiler at a time: each uses all CPUs
+            steps.append(supply_step(cache, one, needs=tuple(step.name for step in steps)))
+    steps += [supply_step(cache, one) for one in missing if one.origin != "source"]
+    return [*steps, Step("programs together", partial(supply.assemble, cache, chosen), needs=tuple(step.name for step in steps))]
 
 
-def go_step(cache: Cache, module: golang.Module, needs: tuple[str, ...] = ()) -> Step:
-    log = fresh_log(cache, f"go-{module.name}")
-    work = partial(golang.build_module, cache, module, golang.Toolchain(cache, log))
-    return Step(f"Go programs of {module.name}", work, needs=needs, log=log, done=partial(compiled, log, COMPILED[module.name]))
+def supply_step(cache: Cache, one: Supply, needs: tuple[str, ...] = ()) -> Step:
+    name = one.module.name
+    log = fresh_log(cache, f"programs-{name}")
+    work = partial(supply.obtain, cache, one, log)
+    if one.origin != "source":
+        return Step(f"released programs of {name}", work, needs=needs, log=log)
+    return Step(f"Go programs of {name}", work, needs=needs, log=log, done=partial(compiled, log, COMPILED[name]))
 
 
 def compiled(log: Path, expected: int) -> float:

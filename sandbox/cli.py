@@ -26,6 +26,7 @@ from ovnloom.sandbox.plan import GATEWAY, OUTSIDE, VLANS, BadPlan, Options, Plan
 from ovnloom.sandbox.progress import Board
 from ovnloom.sandbox.ready import TooLate
 from ovnloom.sandbox.specs import CHOICES, choice
+from ovnloom.sandbox.supply import Origin
 
 app = typer.Typer(
     no_args_is_help=True,
@@ -40,9 +41,14 @@ DEFAULT_NAME = os.environ.get("OVNLOOM_BED") or "loom"
 
 Name = Annotated[str, typer.Option("--name", help="Name of the cluster. Several can run side by side.")]
 NoInstall = Annotated[bool, typer.Option("--no-install", help="List missing Debian packages instead of installing them.")]
-Released = Annotated[
-    bool, typer.Option("--download", help="Download the official releases of Kubernetes, etcd, Helm and CoreDNS instead of building them.")
-]
+Download = Annotated[bool, typer.Option("--download", help="Download Kubernetes, etcd, Helm and CoreDNS from their projects' sites.")]
+FromSource = Annotated[bool, typer.Option("--from-source", help="Build Kubernetes, etcd and Helm instead of taking released packages.")]
+
+
+def origin_of(download: bool, from_source: bool) -> Origin:
+    if download and from_source:
+        raise typer.BadParameter("give either --download or --from-source")
+    return "download" if download else "source" if from_source else "packages"
 
 
 def plan_of(name: str, options: Options | None = None) -> Plan:
@@ -72,12 +78,13 @@ def up(
     beside: Annotated[str, typer.Option(help="A running bed: this one is wired to it, and has other addresses.")] = "",
     bare: Annotated[bool, typer.Option("--bare", help="Kubernetes only, without a network.")] = False,
     no_install: NoInstall = False,
-    released: Released = False,
+    download: Download = False,
+    from_source: FromSource = False,
 ) -> None:
     """Creates a cluster with the current code, or updates it. An unhealthy one is deleted and created anew."""
     begun, plan = time.monotonic(), plan_of(name, Options(nodes, stack, proxy, masters, beside))
     board = Board()
-    if bed.up(plan, board, install_packages=not no_install, bare=bare, released=released):
+    if bed.up(plan, board, install_packages=not no_install, bare=bare, origin=origin_of(download, from_source)):
         board.say(f"the bed {name!r} is up after {time.monotonic() - begun:.1f} s; try: ./loom kubectl get pods -A -o wide")
     else:
         board.say(f"the bed {name!r} is up already, with the present code: nothing to do")
@@ -114,10 +121,12 @@ def status(name: Name = DEFAULT_NAME) -> None:
 
 
 @app.command(name="build")
-def build_command(name: Name = DEFAULT_NAME, no_install: NoInstall = False, released: Released = False) -> None:
+def build_command(
+    name: Name = DEFAULT_NAME, no_install: NoInstall = False, download: Download = False, from_source: FromSource = False
+) -> None:
     """Makes everything a bed stands on: programs, Debian folders, images."""
     board = Board()
-    build.build_all(plan_of(name), board, install=not no_install, released=released)
+    build.build_all(plan_of(name), board, install=not no_install, origin=origin_of(download, from_source))
     board.say("everything is built")
 
 

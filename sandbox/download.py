@@ -1,4 +1,4 @@
-"""`./loom up --download`: the official releases of Kubernetes, etcd, Helm and CoreDNS, in the place of programs built here.
+"""`./loom up --download`: the official releases of Kubernetes, etcd, Helm and CoreDNS, from their projects' own sites.
 
 Each file is checked against the SHA-256 that is published beside it. The versions are those that `sandbox/modules/` pins.
 """
@@ -18,8 +18,7 @@ from http.client import HTTPResponse
 from pathlib import Path
 
 from ovnloom.sandbox import oci
-from ovnloom.sandbox.golang import KUBERNETES_PROGRAMS, Module, pinned_version
-from ovnloom.sandbox.paths import Cache
+from ovnloom.sandbox.golang import KUBERNETES_PROGRAMS, pinned_version
 
 # Where releases are published. $OVNLOOM_SITE_KUBERNETES, $OVNLOOM_SITE_ETCD, … name others with the same layout.
 SITES = {
@@ -57,7 +56,7 @@ def releases(module: str) -> list[Release]:
             name = f"etcd-{version}-linux-{machine}"
             return [Release("etcd", f"{version}/{name}.tar.gz", f"{version}/SHA256SUMS", f"{name}/etcd")]
         case "helm":
-            name = f"helm-{pinned_version(module, 'helm.sh/helm/v3')}-linux-{machine}.tar.gz"
+            name = f"helm-{pinned_version(module, 'helm.sh/helm/v4')}-linux-{machine}.tar.gz"
             return [Release("helm", name, f"{name}.sha256sum", f"linux-{machine}/helm")]
         case "coredns":
             version = pinned_version(module, "github.com/coredns/coredns")
@@ -68,20 +67,6 @@ def releases(module: str) -> list[Release]:
 
 def site(module: str, environment: Mapping[str, str] = os.environ) -> str:
     return (environment.get(f"OVNLOOM_SITE_{module.upper()}") or SITES[module]).rstrip("/")
-
-
-def download_module(cache: Cache, module: Module) -> None:
-    """Puts the released programs of *module* where those built here would be, unless some are there. Raises ``NotPublished``."""
-    path = module.path(cache)
-    with cache.lock(f"go-{module.name}"):
-        if path.exists():
-            return
-        fresh = path.with_name(path.name + ".part")
-        shutil.rmtree(fresh, ignore_errors=True)
-        fresh.mkdir(parents=True)
-        for release in releases(module.name):
-            fetch_program(site(module.name), release, fresh / release.program)
-        fresh.replace(path)
 
 
 def fetch_program(base: str, release: Release, target: Path) -> None:
@@ -129,7 +114,7 @@ def save(url: str, target: Path) -> str:
                 digest.update(part)
                 file.write(part)
         except OSError as error:
-            raise NotPublished(f"{url}: {error}; try again, or leave out --download to build it here") from error
+            raise NotPublished(f"{url}: {error}; try again, or leave out --download") from error
     return digest.hexdigest()
 
 
@@ -138,4 +123,4 @@ def opened(url: str) -> HTTPResponse:
         answer: HTTPResponse = urllib.request.urlopen(url, timeout=PATIENCE)
         return answer
     except (urllib.error.URLError, OSError) as error:
-        raise NotPublished(f"{url}: {error}; leave out --download to build it here") from error
+        raise NotPublished(f"{url}: {error}; leave out --download") from error

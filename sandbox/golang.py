@@ -11,7 +11,7 @@ from pathlib import Path
 from ovnloom.sandbox import roots
 from ovnloom.sandbox.command import CommandFailed, enclosed, run
 from ovnloom.sandbox.host import TRUST
-from ovnloom.sandbox.paths import HERE, Cache, key_of, key_of_files, point
+from ovnloom.sandbox.paths import HERE, Cache, key_of, key_of_files
 from ovnloom.sandbox.settings import GOGC
 
 # From 1.21 on, Go fetches the toolchain that a go.mod asks for.
@@ -84,7 +84,7 @@ def modules() -> list[Module]:
             files={"localhost.crt": certificates + ".crt", "localhost.key": certificates + ".key"},
             pinned_by="kubernetes",
         ),
-        Module("helm", {"helm": "helm.sh/helm/v3/cmd/helm"}),
+        Module("helm", {"helm": "helm.sh/helm/v4/cmd/helm"}),
         Module("coredns", {"coredns": "."}),
     ]
 
@@ -110,6 +110,11 @@ def prometheus() -> Module:
 def cnitool() -> Module:
     """The CNI project's own runtime in small, which a test of the agent needs."""
     return Module("cnitool", {"cnitool": "github.com/containernetworking/cni/cnitool"})
+
+
+def helm3() -> Module:
+    """The chart is tested with it too."""
+    return Module("helm3", {"helm": "helm.sh/helm/v3/cmd/helm"})
 
 
 def kubeadm() -> Module:
@@ -166,33 +171,20 @@ class Toolchain:
         return ["sh", str(script), str(root), f"{home}/inside", str(folder), *mounts, "--", "env", *env, "go", *arguments]
 
 
-def build_module(cache: Cache, module: Module, tools: Toolchain) -> None:
-    """Builds what *module* names unless it is there. Raises ``CommandFailed`` with the compiler's words."""
-    path = module.path(cache)
-    with cache.lock(f"go-{module.name}"):
-        if path.exists():
-            return
-        fresh = path.with_name(path.name + ".part")
-        shutil.rmtree(fresh, ignore_errors=True)
-        fresh.mkdir(parents=True)
-        common = [
-            "-mod=readonly",
-            "-trimpath",
-            "-buildvcs=false",
-            "-ldflags",
-            module.flags,
-            *(["-tags", module.tags] if module.tags else []),
-        ]
-        if len(module.packages) == 1:
-            ((program, package),) = module.packages.items()
-            tools.go(module.folder, "build", "-v", *common, "-o", str(fresh / program), package)
-        else:
-            tools.go(module.folder, "build", "-v", *common, "-o", f"{fresh}/", *module.packages.values())
-        for program, package in module.tests.items():
-            tools.go(module.folder, "test", "-c", "-vet=off", *common, "-o", str(fresh / program), package)
-        for name, source in module.files.items():
-            _copy_from_module(tools, module, source, fresh / name)
-        fresh.replace(path)
+def compile_module(cache: Cache, module: Module, folder: Path, log: Path) -> None:
+    """Builds what *module* names into *folder*. Raises ``CommandFailed`` with the compiler's words."""
+    tools = Toolchain(cache, log)
+    tools.prepare()
+    common = ["-mod=readonly", "-trimpath", "-buildvcs=false", "-ldflags", module.flags, *(["-tags", module.tags] if module.tags else [])]
+    if len(module.packages) == 1:
+        ((program, package),) = module.packages.items()
+        tools.go(module.folder, "build", "-v", *common, "-o", str(folder / program), package)
+    else:
+        tools.go(module.folder, "build", "-v", *common, "-o", f"{folder}/", *module.packages.values())
+    for program, package in module.tests.items():
+        tools.go(module.folder, "test", "-c", "-vet=off", *common, "-o", str(folder / program), package)
+    for name, source in module.files.items():
+        _copy_from_module(tools, module, source, folder / name)
 
 
 def _copy_from_module(tools: Toolchain, module: Module, source: str, target: Path) -> None:
@@ -201,19 +193,3 @@ def _copy_from_module(tools: Toolchain, module: Module, source: str, target: Pat
     tools.go(module.folder, "mod", "download", name)
     folder = tools.go(module.folder, "list", "-mod=readonly", "-m", "-f", "{{.Dir}}", name, logged=False).strip()
     shutil.copyfile(Path(folder) / source.removeprefix(name + "/"), target)
-
-
-def assemble(cache: Cache, built: list[Module]) -> Path:
-    """One folder with the programs of all modules (hard links), and `bin/current` pointing at it."""
-    path = cache.bin / key_of(*(module.key() for module in built))
-    with cache.lock("bin"):
-        if not path.exists():
-            fresh = path.with_name(path.name + ".part")
-            shutil.rmtree(fresh, ignore_errors=True)
-            fresh.mkdir(parents=True)
-            for module in built:
-                for program in module.programs:
-                    os.link(module.path(cache) / program, fresh / program)
-            fresh.replace(path)
-        point(cache.bin / "current", path)
-    return path

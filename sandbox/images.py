@@ -131,7 +131,7 @@ def base_layer(cache: Cache, root: Root) -> oci.Blob:
 
 def support_key() -> str:
     """Changes when any of these images would."""
-    programs = [module.key() for module in golang.modules()]
+    programs = [module.key() for module in golang.modules() if module.name in ("agnhost", "coredns")]
     return key_of(RECIPE, repr([image.name for image in support_images()]), node_root().key(), *programs, key_of_files([HERE / "programs"]))
 
 

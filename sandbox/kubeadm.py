@@ -1,4 +1,4 @@
-"""A cluster as most people make theirs: by kubeadm, with the control plane in pods. Its images hold the programs that the sandbox built."""
+"""A cluster as most people make theirs: by kubeadm, with the control plane in pods. Its images hold the sandbox's programs."""
 
 from __future__ import annotations
 
@@ -8,7 +8,7 @@ import shutil
 from functools import partial
 from pathlib import Path
 
-from ovnloom.sandbox import cluster, container, golang, images, network, store
+from ovnloom.sandbox import cluster, container, images, network, store
 from ovnloom.sandbox.command import run
 from ovnloom.sandbox.images import Support
 from ovnloom.sandbox.paths import Cache, key_of
@@ -29,9 +29,14 @@ NO_FSYNC = {"extraArgs": [{"name": "unsafe-no-fsync", "value": "true"}]}  # othe
 IMAGES = "kubeadm"  # folder of the archives, below that of the other images
 
 
+def version_of(cache: Cache) -> str:
+    """The version of the Kubernetes in use, such as "v1.34.3"."""
+    return run([cache.bin / "current" / "kubelet", "--version"]).split()[-1]
+
+
 def settings(plan: Plan, pods: str) -> str:
     """What ``kubeadm init --config`` reads; *pods* is ``--pod-network-cidr``. The rest is what a node in a container needs."""
-    version = golang.kubernetes_version()
+    version = version_of(plan.cache)
     own = {"apiVersion": "kubeadm.k8s.io/v1beta4"}
     networking = {"podSubnet": pods, "serviceSubnet": plan.services}
     documents = (
@@ -63,16 +68,16 @@ def fill(program: str, cache: Cache, folder: Path) -> None:
 
 def archives(cache: Cache, program: Path) -> list[Path]:
     """The images that kubeadm asks for and other beds do not have; *program* is kubeadm."""
-    folder = cache.images / IMAGES / key_of(node_root().key(), *(module.key() for module in golang.modules()))
+    folder = cache.images / IMAGES / key_of(node_root().key(), (cache.bin / "current").resolve().name)
     for old in folder.parent.glob("*"):
         if old != folder:
             shutil.rmtree(old)
     there = {image.name for image in images.support_images()}
     made = []
-    for name in run([program, "config", "images", "list", "--kubernetes-version", golang.kubernetes_version()]).split():
+    for name in run([program, "config", "images", "list", "--kubernetes-version", version_of(cache)]).split():
         if name not in there:
             short = name.rpartition("/")[2].partition(":")[0]
-            below = node_root() if short == "kube-proxy" else None  # it needs iptables
+            below = node_root() if short in ("kube-proxy", "etcd") else None  # for iptables and for libc
             made.append(folder / f"{short}.tar")
             images.write_archive(cache, Support(short, name, partial(fill, short), below), made[-1])
     return made

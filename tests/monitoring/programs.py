@@ -8,7 +8,7 @@ from pathlib import Path
 
 import pytest
 
-from ovnloom.sandbox import golang
+from ovnloom.sandbox import golang, supply
 from ovnloom.sandbox.paths import Cache
 
 
@@ -18,11 +18,6 @@ def program(name: str, *, build: bool = False) -> str:
         return found
     cache = Cache(Path(os.environ.get("OVNLOOM_CACHE", Path.home() / ".cache/ovnloom")).expanduser())
     module = golang.prometheus()
-    if not module.path(cache).exists():
-        if not build and os.environ.get("CI_NO_SKIP") != "1":
-            pytest.skip(f"needs {name}: in PATH, or built by ./loom test e2e tests/e2e/test_monitoring.py")
-        log = cache.logs / "go-prometheus.log"
-        tools = golang.Toolchain(cache, log)
-        tools.prepare()
-        golang.build_module(cache, module, tools)
-    return str(module.path(cache) / name)
+    if not module.path(cache).exists() and not build and os.environ.get("CI_NO_SKIP") != "1":
+        pytest.skip(f"needs {name}: in PATH, or built by ./loom test e2e tests/e2e/test_monitoring.py")
+    return str(supply.programs(cache, module) / name)

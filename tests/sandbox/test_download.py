@@ -14,7 +14,7 @@ from threading import Thread
 
 import pytest
 
-from ovnloom.sandbox import build, download, golang, oci
+from ovnloom.sandbox import build, download, golang, oci, supply
 from ovnloom.sandbox.download import NotPublished
 from ovnloom.sandbox.paths import Cache
 
@@ -24,7 +24,7 @@ KUBERNETES, ETCD, HELM, COREDNS = (
     for folder, module in (
         ("kubernetes", "k8s.io/kubernetes"),
         ("etcd", "go.etcd.io/etcd/server/v3"),
-        ("helm", "helm.sh/helm/v3"),
+        ("helm", "helm.sh/helm/v4"),
         ("coredns", "github.com/coredns/coredns"),
     )
 )
@@ -98,30 +98,27 @@ def module(name: str) -> golang.Module:
 
 def test_all_programs_that_are_published_come_from_their_sites(sites: Path, tmp_path: Path) -> None:
     cache = Cache(tmp_path / "cache")
-    steps = [step for step in build.program_steps(cache, released=True) if step.name.startswith("released")]
+    steps = [step for step in build.program_steps(cache, "download") if step.name.startswith("released")]
     for step in steps:
         step.work()
-    there = {module.name: module for module in golang.modules() if module.path(cache).exists()}
+    there = {module.name: one for module in golang.modules() if (one := supply.choose(cache, module)).path.exists()}
     assert there.keys() == {module.name for module in golang.modules()} - {"agnhost"}  # which is published in an image alone
     for each in there.values():
-        for name in each.programs:
-            file = each.path(cache) / name
+        for name in each.module.programs:
+            file = each.path / name
             assert file.read_bytes() == program(name) and os.access(file, os.X_OK)
 
 
 def test_a_file_with_another_checksum_is_refused(sites: Path, tmp_path: Path) -> None:
     (sites / f"helm/helm-{HELM}-linux-{MACHINE}.tar.gz").write_bytes(archive(f"linux-{MACHINE}/helm", b"something else"))
     cache = Cache(tmp_path / "cache")
+    helm = supply.choose(cache, module("helm"), "download")
     with pytest.raises(NotPublished, match=r"helm-.* has the SHA-256 [0-9a-f]{64}, but .*sha256sum says [0-9a-f]{64}; it was removed"):
-        download.download_module(cache, module("helm"))
-    assert not module("helm").path(cache).exists()
+        supply.obtain(cache, helm, tmp_path / "log")
+    assert not helm.path.exists()
 
 
 def test_a_release_that_is_not_there_names_the_way_without(sites: Path, tmp_path: Path) -> None:
     (sites / f"kubernetes/{KUBERNETES}/bin/linux/{MACHINE}/kubelet").unlink()
-    with pytest.raises(NotPublished, match=r"/kubelet: HTTP Error 404.*leave out --download to build it here"):
-        download.download_module(Cache(tmp_path / "cache"), module("kubernetes"))
-
-
-def test_without_the_option_nothing_is_downloaded(tmp_path: Path) -> None:
-    assert not [step.name for step in build.program_steps(Cache(tmp_path), released=False) if "released" in step.name]
+    with pytest.raises(NotPublished, match=r"/kubelet: HTTP Error 404.*leave out --download"):
+        supply.from_site(module("kubernetes"), tmp_path, tmp_path / "log")

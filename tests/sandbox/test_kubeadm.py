@@ -9,7 +9,7 @@ from pathlib import Path
 
 import pytest
 
-from ovnloom.sandbox import build, golang, images, install, kubeadm, product, store
+from ovnloom.sandbox import build, golang, images, install, kubeadm, product, store, supply
 from ovnloom.sandbox.cluster import in_lan, kubernetes_environment
 from ovnloom.sandbox.command import run
 from ovnloom.sandbox.container import Machine, execute
@@ -48,11 +48,7 @@ def give_images(plan: Plan) -> None:
 
 @pytest.fixture
 def program(plan: Plan) -> Path:
-    module, log = golang.kubeadm(), build.fresh_log(plan.cache, "go-kubeadm")
-    tools = golang.Toolchain(plan.cache, log)
-    tools.prepare()
-    golang.build_module(plan.cache, module, tools)
-    return module.path(plan.cache) / "kubeadm"
+    return supply.programs(plan.cache, golang.kubeadm()) / "kubeadm"
 
 
 @pytest.fixture

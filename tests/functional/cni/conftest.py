@@ -20,7 +20,7 @@ from typing import Any
 import pytest
 
 from ovnloom.cni.build import binary
-from ovnloom.sandbox import golang
+from ovnloom.sandbox import golang, supply
 from ovnloom.sandbox.paths import Cache
 from tests.agent.conftest import Bed, a_node, bed
 from tests.agent.node import sh
@@ -43,14 +43,9 @@ def cnitool() -> Path:
     """Built within seconds, if there is a Go; in CI always."""
     cache = Cache(Path(os.environ.get("OVNLOOM_CACHE", Path.home() / ".cache/ovnloom")).expanduser())
     module = golang.cnitool()
-    if not module.path(cache).exists():
-        if not golang.host_go() and os.environ.get("CI_NO_SKIP") != "1":
-            pytest.skip("needs Go from 1.21 on, to build cnitool")
-        cache.logs.mkdir(parents=True, exist_ok=True)
-        tools = golang.Toolchain(cache, cache.logs / "go-cnitool.log")
-        tools.prepare()
-        golang.build_module(cache, module, tools)
-    return module.path(cache) / "cnitool"
+    if not module.path(cache).exists() and not golang.host_go() and os.environ.get("CI_NO_SKIP") != "1":
+        pytest.skip("needs Go from 1.21 on, to build cnitool")
+    return supply.programs(cache, module) / "cnitool"
 
 
 @pytest.fixture(scope="session")
