@@ -12,7 +12,7 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Literal
 
-from ovnloom.sandbox import bed, build, conformance
+from ovnloom.sandbox import bed, build, conformance, kernel_tests
 from ovnloom.sandbox.command import MORTAL
 from ovnloom.sandbox.paths import CHECKOUT
 from ovnloom.sandbox.plan import Plan, load_plan
@@ -20,13 +20,14 @@ from ovnloom.sandbox.progress import Board
 from ovnloom.sandbox.settings import GOGC
 from ovnloom.sandbox.specs import CHOICES
 
-Kind = Literal["fast", "ovn", "node", "e2e", "all"]
+Kind = Literal["fast", "ovn", "node", "e2e", "kernel", "all"]
 # pytest's -m for each kind. `kube` tests are real API servers: they need programs as the `ovn` ones do.
 MARKS: dict[Kind, str] = {
     "fast": "not ovn and not kube and not node and not e2e",
     "ovn": "(ovn or kube) and not node and not e2e",
     "node": "node and not e2e",
     "e2e": "e2e",
+    "kernel": "",  # in a guest
     "all": "",
 }
 ON_A_CLUSTER = "tests/e2e"
@@ -183,6 +184,8 @@ def run(plan: Plan, board: Board, kind: Kind, arguments: list[str], *, install: 
 
     Returns the exit code: pytest's, or 1 for a linter's complaint or a spec that failed.
     """
+    if kind == "kernel":
+        return kernel_tests.run_tests(plan, board, arguments, install=install)
     if kind == "all" and not arguments:
         with ThreadPoolExecutor(1) as pool:
             complaining = pool.submit(lint, plan, board, LOW_PRIORITY)

@@ -22,7 +22,7 @@ from ovnloom.sandbox.command import CommandFailed
 from ovnloom.sandbox.download import NotPublished
 from ovnloom.sandbox.host import NotReady
 from ovnloom.sandbox.paths import default_cache
-from ovnloom.sandbox.plan import GATEWAY, OUTSIDE, VLANS, BadPlan, Options, Plan, Proxy, Stack, load_plan, make_plan
+from ovnloom.sandbox.plan import GATEWAY, OUTSIDE, VLANS, BadPlan, Kernel, Options, Plan, Proxy, Stack, load_plan, make_plan
 from ovnloom.sandbox.progress import Board
 from ovnloom.sandbox.ready import TooLate
 from ovnloom.sandbox.specs import CHOICES, choice
@@ -40,6 +40,7 @@ PLACES = ("lan", "out", *VLANS, "router", "switch")  # where `exec` runs program
 DEFAULT_NAME = os.environ.get("OVNLOOM_BED") or "loom"
 
 Name = Annotated[str, typer.Option("--name", help="Name of the cluster. Several can run side by side.")]
+KernelOption = Annotated[Kernel, typer.Option("--kernel", help="The Debian release whose kernel guests boot.")]
 NoInstall = Annotated[bool, typer.Option("--no-install", help="List missing Debian packages instead of installing them.")]
 Download = Annotated[bool, typer.Option("--download", help="Download Kubernetes, etcd, Helm and CoreDNS from their projects' sites.")]
 FromSource = Annotated[bool, typer.Option("--from-source", help="Build Kubernetes, etcd and Helm instead of taking released packages.")]
@@ -226,13 +227,16 @@ def install(
 @app.command(context_settings=WITH_ARGUMENTS)
 def test(
     context: typer.Context,
-    kind: Annotated[str, typer.Argument(help="fast, ovn, node, e2e or all. Further arguments go to pytest.")] = "all",
+    kind: Annotated[str, typer.Argument(help="fast, ovn, node, kernel, e2e or all. Further arguments go to pytest.")] = "all",
+    kernel: KernelOption = "debian13",
 ) -> None:
     """Linters and tests; closes with pytest's line. Builds and boots what the kind needs."""
     if kind not in checks.MARKS:
         raise BadPlan(f"no kind of test {kind!r}: {', '.join(checks.MARKS)}")
     words = [word for word in context.args if word != "--no-install"]
-    raise typer.Exit(checks.run(plan_of(DEFAULT_NAME), Board(), kind, words, install=len(words) == len(context.args)))
+    raise typer.Exit(
+        checks.run(plan_of(DEFAULT_NAME, Options(kernel=kernel)), Board(), kind, words, install=len(words) == len(context.args))
+    )
 
 
 @app.command()

@@ -5,7 +5,7 @@ from __future__ import annotations
 import os
 import re
 import shutil
-from collections.abc import Iterable, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from pathlib import Path
 
@@ -35,9 +35,9 @@ class NotReady(Exception):
     """The machine lacks something; the message says what to do."""
 
 
-def missing_packages() -> list[str]:
-    """The Debian packages of ``PROGRAMS`` that are not installed."""
-    return sorted({package for program, package in PROGRAMS.items() if shutil.which(program, path=search_path()) is None})
+def missing_packages(programs: Mapping[str, str] = PROGRAMS) -> list[str]:
+    """The Debian packages of *programs* that are not installed."""
+    return sorted({package for program, package in programs.items() if shutil.which(program, path=search_path()) is None})
 
 
 def search_path() -> str:
@@ -45,12 +45,12 @@ def search_path() -> str:
     return os.environ.get("PATH", "") + ":/usr/local/sbin:/usr/sbin:/sbin"
 
 
-def require(board: Board, *, install: bool) -> None:
+def require(board: Board, *, install: bool, programs: Mapping[str, str] = PROGRAMS) -> None:
     """Installs what is missing on the host, or raises ``NotReady`` with the names when *install* is false or not possible."""
     os.environ["PATH"] = search_path()
     if os.geteuid() != 0:
         raise NotReady("the sandbox makes network namespaces and mounts: run it as root")
-    missing = missing_packages()
+    missing = missing_packages(programs)
     if not missing:
         return
     command = f"apt-get install {' '.join(missing)}"

@@ -11,7 +11,8 @@ from typing import Literal
 from ovnloom.sandbox.paths import Cache
 
 Stack = Literal["ipv4", "ipv6", "dual"]
-Proxy = Literal["nftables", "iptables"]
+Proxy = Literal["nftables", "iptables", "ipvs"]
+Kernel = Literal["debian13", "debian12"]
 
 # No dash, so that no bed's names are the beginning of another's.
 NAME = re.compile(r"[a-z][a-z0-9]{0,14}")
@@ -36,6 +37,8 @@ class Options:
     proxy: Proxy = "nftables"
     masters: int = 1
     beside: str = ""
+    machines: int = 0
+    kernel: Kernel = "debian13"
 
     def check(self) -> None:
         """Raises ``BadPlan``."""
@@ -86,7 +89,7 @@ class Plan:
 
     def mine(self, name: str) -> bool:
         """Whether *name* is one of this bed's namespaces or containers, of any size it ever had."""
-        return re.fullmatch(rf"{self.name}-(lan|out|seed|bench|switch|router|{'|'.join(VLANS)}|node\d+)", name) is not None
+        return re.fullmatch(rf"{self.name}-(lan|out|seed|bench|guest|control|switch|router|{'|'.join(VLANS)}|node\d+)", name) is not None
 
     @property
     def nodes(self) -> list[str]:

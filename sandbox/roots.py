@@ -18,19 +18,21 @@ BYTECODE = "! command -v python3 || python3 -E -m compileall -qf --invalidation-
 
 @dataclass(frozen=True, slots=True)
 class Root:
-    """A folder with a minimal Debian and *packages*."""
+    """A folder with a minimal Debian and *packages*. Unless *installed*, it has only their files, and no Debian."""
 
     name: str
     packages: tuple[str, ...]
+    release: str = RELEASE
+    installed: bool = True
 
     def key(self) -> str:
-        return key_of(RELEASE, BYTECODE, *sorted(self.packages))
+        return key_of(self.release, BYTECODE if self.installed else "", *sorted(self.packages))
 
     def path(self, cache: Cache) -> Path:
         return cache.roots / f"{self.name}-{self.key()}"
 
     def ready(self, cache: Cache) -> bool:
-        return (self.path(cache) / "etc" / "os-release").exists()
+        return (self.path(cache) / "usr").exists()
 
 
 def package_list(text: str) -> tuple[str, ...]:
@@ -49,6 +51,20 @@ def node_root() -> Root:
         "socat\npython3\niputils-ping\ntcpdump\ncurl\nutil-linux\nmount\nca-certificates\n"
     )
     return Root("node", package_list(machine + "wget\nbind9-dnsutils\niperf\niperf3\nnetcat-openbsd"))
+
+
+def machine_root() -> Root:
+    """A Debian server with containerd, as a guest boots it. It has no CNI plugins. Its firewalls and NetworkManager are off."""
+    server = "systemd systemd-sysv udev dbus apparmor linux-sysctl-defaults openssh-server kmod procps iproute2 python3 ca-certificates"
+    kubernetes = "containerd runc iptables nftables conntrack ethtool"
+    optional = "network-manager systemd-resolved netplan.io firewalld ufw ipvsadm ipset dnsmasq-base"
+    tools = "iputils-ping tcpdump curl socat iperf3 netcat-openbsd"
+    return Root("machine", tuple(f"{server} {kubernetes} {optional} {tools}".split()))
+
+
+def kernel_root(release: str) -> Root:
+    """The kernel of a Debian release, with its modules."""
+    return Root(f"kernel-{release}", ("linux-image-amd64",), release, installed=False)
 
 
 def routers_root() -> Root:
@@ -84,21 +100,21 @@ def make_root(cache: Cache, root: Root, log: Path) -> None:
 
 def mmdebstrap(root: Root, target: Path) -> list[str]:
     """The command line: the host's own mirrors, proxies and keys; what the host's apt is told does not stay in the root."""
-    lines = host.debian_lines(host.apt_sources(), host.release_of_host(), RELEASE)
+    lines = host.debian_lines(host.apt_sources(), host.release_of_host(), root.release)
     options = [f"--aptopt={line}" for line in host.apt_transport_options()]
     forget = ['--customize-hook=rm -f "$1"/etc/apt/apt.conf.d/99mmdebstrap'] if options else []
     return [
         "mmdebstrap",
-        "--variant=minbase",
+        f"--variant={'minbase' if root.installed else 'extract'}",
         f"--include={','.join(root.packages)}",
         "--dpkgopt=force-unsafe-io",  # a folder that is half made is thrown away, so nothing need be flushed to the disk
         "--dpkgopt=path-exclude=/usr/share/doc/*",
         "--dpkgopt=path-exclude=/usr/share/man/*",
         "--dpkgopt=path-exclude=/usr/share/locale/*",
-        f"--customize-hook=chroot \"$1\" sh -c '{BYTECODE}'",
+        *([f"--customize-hook=chroot \"$1\" sh -c '{BYTECODE}'"] if root.installed else []),
         *options,
         *forget,
-        RELEASE,
+        root.release,
         str(target),
         *lines,
     ]

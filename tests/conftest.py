@@ -36,6 +36,7 @@ LONGEST = (
     *(f"tests/packaging/test_{name}.py" for name in ("kubectl_ko", "chart_manual", "start_ovs")),
     *(f"tests/e2e/test_{name}.py" for name in ("trace", "connectivity", "kubectl_ko", "bad_input", "cni", "listeners", "pods")),
 )
+IN_GUEST = os.environ.get("OVNLOOM_TEST_DATAPATH") == "system"  # of ./loom test kernel
 GARBAGE_AFTER = 50_000  # new objects. With Python's own 700 it searches for garbage a tenth of the time
 yaml.SafeLoader = yaml.CSafeLoader  # type: ignore[misc,assignment]  # `yaml.safe_load` reads the same, ten times as fast
 
@@ -59,7 +60,8 @@ def pytest_configure(config: pytest.Config) -> None:
 @pytest.hookimpl(tryfirst=True)  # before -m chooses
 def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item]) -> None:
     """Which tests run, and which stay in one process where there are several: those of a file, and those of ``TOGETHER``."""
-    if not FULL and (left_out := [item for item in items if item.get_closest_marker("on_demand")]):
+    marks = [mark for mark, wanted in (("on_demand", FULL), ("kernel", IN_GUEST)) if not wanted]
+    if left_out := [item for item in items if any(map(item.get_closest_marker, marks))]:
         config.hook.pytest_deselected(items=left_out)
         items[:] = [item for item in items if item not in left_out]
     groups: dict[Path, str] = {}

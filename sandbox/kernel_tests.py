@@ -1,0 +1,135 @@
+"""`./loom test kernel`: pytest inside one guest without Kubernetes, against the datapath, VLANs, bonds and VRFs of Debian's kernel.
+
+The guest reads the cache and a copy of the checkout from the host. It has no network but two NICs that are wired to each other.
+"""
+
+from __future__ import annotations
+
+import os
+import shutil
+import subprocess
+import sys
+import tomllib
+from collections.abc import Iterator, Sequence
+from contextlib import contextmanager, suppress
+from pathlib import Path
+
+from ovnloom.sandbox import build, host, network, teardown
+from ovnloom.sandbox.command import MORTAL, Word, enclosed, remove_tree, run
+from ovnloom.sandbox.guest import SHARE, Guest, Hardware
+from ovnloom.sandbox.guest_disk import GuestDisk, build_disk
+from ovnloom.sandbox.paths import CHECKOUT, HERE, Cache, key_of
+from ovnloom.sandbox.plan import Kernel, Plan
+from ovnloom.sandbox.progress import Board, run_steps
+from ovnloom.sandbox.roots import product_root
+
+# tests/kernel runs nowhere else. The others run on the host too, with the userspace datapath.
+TESTS = ("tests/kernel",)
+TEST_TOOLS = ("hypothesis", "pytest", "pytest-asyncio", "pytest-xdist", "rich")  # of the extra `dev`
+PASSED_ON = ("OVNLOOM_TESTS", "CI_NO_SKIP")
+NICS = {"52:54:00:00:00:05": "hubport,hubid=0", "52:54:00:00:00:06": "hubport,hubid=0"}
+# The cache is at the same path as on the host, under a layer in memory.
+MOUNT = f"""
+mkdir -p "$1" /run/cache && mount -t tmpfs tmpfs /run/cache && cd /run/cache && mkdir lower upper work
+mount -t 9p -o {SHARE},cache=loose cache lower
+mount -t overlay -o lowerdir=/run/cache/lower,upperdir=/run/cache/upper,workdir=/run/cache/work overlay "$1"
+"""
+
+
+def in_debian(cache: Cache, folder: Path, *words: Word) -> list[str]:
+    """The command line that runs *words* in *folder*, on the host but with the Python of guests."""
+    scratch = cache.top / "guests" / "scratch"
+    scratch.mkdir(parents=True, exist_ok=True)
+    return enclosed(["sh", HERE / "programs" / "inside.sh", product_root().path(cache), scratch, folder, cache.top, "--", *words])
+
+
+def venv_of(cache: Cache) -> Path:
+    project = tomllib.loads((CHECKOUT / "pyproject.toml").read_text())["project"]
+    return cache.top / "guests" / f"venv-{key_of(repr(project['dependencies']), repr(project['entry-points']), *TEST_TOOLS)}"
+
+
+def make_venv(cache: Cache, log: Path) -> None:
+    """The dependencies and entry points of ovnloom, and pytest, for the Python of guests. The code comes by PYTHONPATH."""
+    venv = venv_of(cache)
+    remove_tree(venv)
+    project = venv / "project"
+    project.mkdir(parents=True)
+    shutil.copy(CHECKOUT / "pyproject.toml", project)
+    for name in ("README.md", "LICENSE"):
+        (project / name).touch()
+    settings = project / "pip.conf"
+    settings.touch(0o600)
+    settings.write_text(host.pip_configuration(Path(sys.executable)) + f"cert = {host.TRUST}\n")
+    script = 'python3 -m venv "$0" && exec "$0/bin/pip" install --no-cache-dir . "$@"'
+    words = ["env", "-u", "PYTHONPATH", "PATH=/usr/bin", f"PIP_CONFIG_FILE={settings}", "sh", "-c", script, str(venv), *TEST_TOOLS]
+    run(in_debian(cache, project, *words), log=log)
+    remove_tree(project)
+    (venv / ".complete").touch()
+
+
+def prepare(cache: Cache, board: Board, kernel: Kernel, *, install: bool) -> None:
+    """Builds what the guest needs."""
+    build_disk(GuestDisk(cache, kernel), board, install=install)
+    run_steps(board, build.root_steps(cache, [product_root()]))
+    with cache.lock("guest-venv"):
+        if not (venv_of(cache) / ".complete").exists():
+            log = build.fresh_log(cache, "guest-venv")
+            with board.step("Python environment of guests", log):
+                make_venv(cache, log)
+
+
+def copy_checkout(target: Path) -> None:
+    """Files keep their times, so the bytecode of the last copy stays valid."""
+    ignored = shutil.ignore_patterns(".*", "__pycache__", "*.egg-info")
+    for folder, folders, files in os.walk(target):
+        folders[:] = [name for name in folders if name != "__pycache__"]
+        for name in (*files, *(name for name in folders if Path(folder, name).is_symlink())):
+            Path(folder, name).unlink()
+    shutil.copytree(CHECKOUT, target, symlinks=True, ignore=ignored, dirs_exist_ok=True)
+
+
+@contextmanager
+def booting(plan: Plan) -> Iterator[Guest]:
+    """A guest that has been powered on. It is gone afterwards; after a ``kill -9``, `down` or the next call removes it."""
+    guest = Guest("guest", plan.folder / "guest", plan.space("guest"))
+    cpus = min(4, os.cpu_count() or 1)
+    teardown.end_space(guest.space)
+    remove_tree(guest.folder)
+    try:
+        network.make_space(guest.space)
+        guest.create(GuestDisk(plan.cache, plan.options.kernel).folder)
+        # No container runs here, and loading AppArmor's profiles would be half of the boot.
+        guest.start(Hardware(cpus, 3072, NICS, {"cache": plan.cache.top}, options=["systemd.mask=apparmor.service"]))
+        yield guest
+    finally:
+        teardown.end_space(guest.space)
+        remove_tree(guest.folder)
+        with suppress(OSError):  # a bed of that name is up
+            plan.folder.rmdir()
+
+
+def run_tests(plan: Plan, board: Board, arguments: Sequence[str], *, install: bool) -> int:
+    """Runs pytest with *arguments* in a new guest, and returns its exit code. ``TESTS`` run unless the arguments name others."""
+    cache, kernel = plan.cache, plan.options.kernel
+    prepare(cache, board, kernel, install=install)
+    checkout, venv = cache.top / "guests" / f"checkout-{plan.name}", venv_of(cache)
+    told = {name: os.environ[name] for name in PASSED_ON if name in os.environ} | {
+        "OVNLOOM_TEST_DATAPATH": "system",
+        "OVNLOOM_CACHE": str(cache.top),
+        "OVNLOOM_BIN": str(plan.bin),
+        "OVNLOOM_OVN_ROOT": str(product_root().path(cache)),
+        "PYTHONPATH": str(checkout),
+        "PATH": f"{venv}/bin:/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin",
+        "LANG": "C.UTF-8",
+    }
+    python = ["env", "-i", "-C", str(checkout), *(f"{name}={value}" for name, value in told.items()), str(venv / "bin/python")]
+    pytest = [*python, "-m", "pytest", f"--override-ini=testpaths={' '.join(TESTS)}", "-p", "no:cacheprovider", *arguments]
+    with cache.lock(f"guest-of-{plan.name}"), booting(plan) as guest:
+        with board.step("a guest with Debian's kernel"):
+            # While it boots, the host compiles what it will import.
+            copy_checkout(checkout)
+            run(in_debian(cache, checkout, *python, "-m", "compileall", "-q", "."), check=False)
+            run(in_debian(cache, checkout, *pytest, "--collect-only"), check=False)
+            guest.run("sh", "-euc", MOUNT, "sh", str(cache.top))
+        sys.stdout.flush()
+        return subprocess.run([*MORTAL, *guest.argv(*pytest, terminal=sys.stdin.isatty())], check=False).returncode
