@@ -16,7 +16,7 @@ from ovnloom.sandbox.settings import GO_DAEMON, RUNTIME
 from ovnloom.sandbox.settings import containerd as containerd_settings
 
 ENV = ["PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin", *GO_DAEMON]
-CNI_PLUGINS = ("loopback", "portmap", "bandwidth", "host-local")
+CNI_PLUGINS = ("bandwidth", "host-local")  # for tests that chain them; the chart brings those that it needs
 FOLDERS = (
     *("pki", "etc/cni/net.d", "opt/cni/bin", "etc/containerd", "etc/kubernetes/manifests"),
     *("store", "images", "var/lib/kubelet", "var/lib/containerd"),
@@ -138,6 +138,7 @@ def boot(machine: Machine, containerd: Path, store: Path | None, *, network: boo
     bundle = machine.folder / "bundle"
     (bundle / "config.json").write_text(json.dumps(specification(machine, containerd, store, network=network), indent=1))
     run(["runc", "run", "-d", "-b", bundle, machine.container], log=machine.folder / "runc.log")
+    execute(machine, ["mount", "--make-shared", "/"])  # as systemd does; runc 1.1 ignores rootfsPropagation here
     if unified_cgroups():
         delegate(machine)
 
