@@ -13,7 +13,9 @@ from ovnloom.agent import netns
 from ovnloom.core.desired.host import CHAINS, NftRule, NftSet, blocks
 
 TABLE = "ovnloom"
-_TYPES = {4: "ipv4_addr", 6: "ipv6_addr"}
+# Not `type ipv4_addr`: with that nft 1.1 stores a description in the kernel on which nft 1.0.6 crashes, in any command for any table.
+# Nodes, firewalld and the image of kube-proxy may have that version.
+_KEYS = {4: "ip saddr", 6: "ip6 saddr"}
 _LIST = ("list", "table", "inet", TABLE)
 
 
@@ -32,7 +34,7 @@ def render(values: Iterable[NftSet | NftRule]) -> str:
         raise ValueError(f"there is no chain {', '.join(sorted(unknown))}; use one of {', '.join(CHAINS)}")
     lines = []
     for nft_set in sorted((v for v in values if isinstance(v, NftSet)), key=lambda s: s.name):
-        lines += [f"\tset {nft_set.name} {{", f"\t\ttype {_TYPES[nft_set.family]}", "\t\tflags interval", "\t\tauto-merge"]
+        lines += [f"\tset {nft_set.name} {{", f"\t\ttypeof {_KEYS[nft_set.family]}", "\t\tflags interval", "\t\tauto-merge"]
         if nft_set.networks:
             lines.append(f"\t\telements = {{ {', '.join(map(str, blocks(nft_set)))} }}")
         lines.append("\t}")

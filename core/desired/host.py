@@ -131,6 +131,8 @@ class NftRule:
     It sees what passes the node's kernel: traffic between pods and their own node, and out of the cluster. What pods send to each other
     stays in the switch: use rows of OVN for that. The table is ``inet ovnloom``; ``nft list table inet ovnloom`` in a pod of kube-ovn-cni
     shows it. It is replaced as a whole, so a ``counter`` begins at 0 whenever any set or rule changes.
+
+    Do not use ``map { … }`` or ``vmap { … }``: nft 1.0.6, which nodes and kube-proxy may have, crashes while such a rule exists.
     """
 
     chain: str
