@@ -29,7 +29,7 @@ from ovnloom.sdk import (
     readable,
     reserve_priority,
 )
-from ovnloom.sdk.names import ALLOCATED, IP_ADDRESS, MAC_ADDRESS
+from ovnloom.sdk.names import ALLOCATED, CHASSIS, IP_ADDRESS, MAC_ADDRESS
 from ovnloom.sdk.ovn import southbound_of_environment
 
 TO_NODES_PRIORITY = reserve_priority("Logical_Router_Policy", 30000, "traffic to nodes")
@@ -87,7 +87,14 @@ class NodePlugin(Plugin):
         if lease and subnet:
             yield rows.port(lease)
             yield from rows.policies(
-                obj, group, lease, self.cluster.router, TO_NODES_PRIORITY, SAME_NODE_PRIORITY, FURTHER_ADDRESSES_PRIORITY
+                obj,
+                group,
+                lease,
+                self.cluster.router,
+                TO_NODES_PRIORITY,
+                SAME_NODE_PRIORITY,
+                FURTHER_ADDRESSES_PRIORITY,
+                bound=self._has_agent(obj),
             )
             yield rows.node_annotations(obj, lease, subnet)
             owner: Mapping[str, object] = {"apiVersion": "v1", "kind": "Node", "name": name, "uid": obj.metadata.uid}
@@ -97,6 +104,11 @@ class NodePlugin(Plugin):
     def workers(self) -> Iterable[Worker]:
         database = southbound_of_environment()
         return [ChassisCleanup(*database).run] if database else []
+
+    def _has_agent(self, node: Node) -> bool:
+        """Where it is in doubt, an agent shows itself by publishing its chassis."""
+        in_doubt = self.config.some_excluded or node.metadata.labels.get("kubernetes.io/os", "linux") != "linux"
+        return not in_doubt or CHASSIS in node.metadata.annotations
 
     def _join_subnet(self) -> ManagedObject:
         spec = {"vpc": self.cluster.router, "provider": "ovn", "cidrBlock": self.config.cidr, "gateway": self.config.gateway}

@@ -47,13 +47,15 @@ def group_of_pods(node: str, name: str) -> Row:
 
 
 def policies(
-    node: Node, pods: str, lease: AddressLease, router: str, to_nodes: int, same_node: int, further_addresses: int
+    node: Node, pods: str, lease: AddressLease, router: str, to_nodes: int, same_node: int, further_addresses: int, *, bound: bool
 ) -> Iterator[Contribution]:
     """Sends to the node's port on ``join``: traffic to the node's own addresses and, in ``RETURN_CHAIN``, traffic from its *pods* (a port
     group).
 
     *further_addresses* is the priority for what pods send with other addresses than their own, such as one that they share. No group has
     those. So there the place decides: a packet is routed on the node of the pod that sends it.
+
+    Unless something has *bound* the port, pods reach the node like any host outside.
     """
     name = node.metadata.name
     for address in node.internal_ips:
@@ -62,7 +64,7 @@ def policies(
         if not join:
             continue
         for address in node.internal_ips:
-            if (":" in address) == (family == "6"):
+            if bound and (":" in address) == (family == "6"):
                 yield _reroute(router, to_nodes, f"ip{family}.dst == {address}", join, {"node": name, "address-family": family})
         yield _reroute(router, same_node, f"ip{family}.src == ${pods}_ip{family}", join, {"node": name}, chain=RETURN_CHAIN)
         # only where the group says nothing: in ovn-trace this is true for every node

@@ -17,13 +17,14 @@ FEW = 4096  # as many as there are from FIRST_RETURN_PORT on
 class NodeConfig(Settings):
     """*cidr* and *gateway* are used when the join Subnet is created, at the first start. *node_ports* is the API server's range.
 
-    *local_dns* are the addresses of a DNS cache that runs on every node.
+    *local_dns* are the addresses of a DNS cache that runs on every node. *some_excluded*: not all nodes run an agent.
     """
 
     cidr: str = "100.64.0.0/16"
     gateway: str = ""
     node_ports: str = Field(default="30000-32767", pattern=r"^\d{1,5}-\d{1,5}$")
     local_dns: tuple[str, ...] = ()
+    some_excluded: bool = False
 
     @field_validator("local_dns")
     @classmethod

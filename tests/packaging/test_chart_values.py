@@ -214,3 +214,10 @@ def test_another_cni_plugin_may_be_the_first() -> None:
     assert load(CONTROLLER, Config.model_validate(settings)).plugins, "none is left that needs it"
     settings = configuration(render())
     assert "nonPrimaryCni" not in settings["cluster"] and "service" in settings["plugins"]
+
+
+def test_the_controller_is_told_if_nodes_are_excluded() -> None:
+    def told(**values: object) -> bool:
+        return "someExcluded: true" in find(render(**values), "ConfigMap", "ovnloom-config")["data"]["ovnloom.yaml"]
+
+    assert told(nodes={"nodeSelector": {"network": "ovn"}}) and not told()

@@ -328,6 +328,8 @@ capabilities: {drop: [ALL]}
 {{- with .Values.func.NP_ENFORCEMENT }}{{ $_ := set $networks "acl" (dict "enforcement" .) }}{{ end -}}
 {{- if eq (toString .Values.func.ENABLE_NP) "false" }}{{ $_ := set $networks "acl" (set ($networks.acl | default dict) "networkPolicies" false) }}{{ end -}}
 {{- with .Values.networking.NODE_LOCAL_DNS_IP }}{{ $_ := set $networks.node "localDns" (compact (splitList "," (nospace .))) }}{{ end -}}
+{{- $nodes := .Values.nodes | default dict -}}
+{{- if or $nodes.nodeSelector $nodes.tolerations $nodes.affinity }}{{ $_ := set $networks.node "someExcluded" true }}{{ end -}}
 {{- with .Values.networking.MTU }}{{ $_ := set $networks "dhcp" (dict "mtu" (int .)) }}{{ end -}}
 {{- $_ := set $networks "mirror" (dict "all" .Values.debug.ENABLE_MIRROR "interface" .Values.debug.MIRROR_IFACE) -}}
 {{- $image := dict "image" (include "ovnloom.image" .) "imagePullPolicy" .Values.image.pullPolicy -}}
