@@ -55,6 +55,8 @@ class Host:
         self.problems: tuple[str, ...] = ("not looked at yet",)
         self.package_errors: list[str] = []
         self.changes = Signal()
+        self.tunnel_link = ""  # the device with the tunnels' address
+        self.rulesets = 0  # counts changes of other firewalls
         self.kernel_writes = self.firewall_writes = 0
         self._dirty = asyncio.Event()
         self._whole = True  # whether more than rates and mirrors may have changed
@@ -65,7 +67,7 @@ class Host:
         self._refused_rules: list[str] = []  # those that nft refuses
         self._forwarded = self._legacy = frozenset[str]()
         self._printed = ""  # ``_table`` as nft prints it
-        self._notifications = Notifications(self.changed, self._firewall_changed)
+        self._notifications = Notifications(self.changed, self._firewall_changed, self._rulesets_changed)
         self._seen: object = None  # of the switch, what concerns the node itself
         self._seen_traffic = 0
         self._refused: list[str] = []  # by the kernel, what the node works without
@@ -91,6 +93,10 @@ class Host:
     def _firewall_changed(self) -> None:
         self._firewall_dirty = True
         self.changed()
+
+    def _rulesets_changed(self) -> None:
+        self.rulesets += 1
+        self.changes.changed()
 
     def _switch_changed(self) -> None:
         ports = [value.name for value in self._wanted().values() if isinstance(value, OvsPort)]
@@ -236,6 +242,7 @@ class Host:
         tunnel = self._switch.external_ids.get("ovn-encap-ip", "").split(",")[0]
         further = {v.address for v in values if isinstance(v, TunnelAddress)}
         state = await netns.in_thread(lambda: kernel.read_state(links, settings, tunnel, further))
+        self.tunnel_link = state.tunnel
         self._notifications.links = frozenset({*links, state.tunnel}) if state.tunnel else frozenset()
         self.mtu = network_mtu(self._configured_mtu, state.mtu, self._switch.external_ids)
         self.package_errors += excessive_mtu(self._configured_mtu, state.largest_mtu, self._switch.external_ids)

@@ -20,8 +20,10 @@ from ovnloom.agent.attachment import PublishedAttachment
 from ovnloom.agent.cni import CniHandler
 from ovnloom.agent.cni_findings import CniFindings
 from ovnloom.agent.condition import NODES_WITH_CONDITIONS, NetworkCondition, NodeWithConditions, without_conditions
+from ovnloom.agent.firewall_probe import Tunnel
 from ovnloom.agent.gateways import Gateways
 from ovnloom.agent.host import Host
+from ovnloom.agent.host_check import HostCheck, tunnel_of
 from ovnloom.agent.ip_object import IpObjects
 from ovnloom.agent.metrics import CniMetrics
 from ovnloom.agent.node_annotations import NodeAnnotations
@@ -95,7 +97,7 @@ class Options:
 
 
 START_TIMEOUT = 30.0  # seconds that the agent waits at its start for packages, and for kinds that only plugins read
-RESTORE_TIMEOUT = 10.0  # seconds that a request of the runtime waits for lost ports
+RESTORE_TIMEOUT = 25.0  # seconds that a request of the runtime waits for lost ports; the CNI plugin waits 30 for CHECK and GC
 
 
 class Agent:
@@ -135,6 +137,7 @@ class Agent:
         )
         self.objects = Signal()
         self._findings = CniFindings(options.findings, self.host.changes.changed)
+        self.check = HostCheck(self._tunnel, lambda: self.host.rulesets, self.host.changes)
         self._metrics = CniMetrics(name)
         self._plugin_metrics = PluginMetrics(plugins, self._view)
         process_metrics.observe(self.client)
@@ -198,6 +201,7 @@ class Agent:
         return [
             *self.unready(),
             *self._findings.unready,
+            *self.check.errors,
             *self.node_state.package_errors,
             *self.host.package_errors,
             *self._options.left_out,
@@ -338,12 +342,16 @@ class Agent:
                 tasks.create_task(reflector.run())
             tasks.create_task(self.host.run())
             tasks.create_task(self._findings.run())
+            tasks.create_task(self.check.run())
             tasks.create_task(self.uplinks.run())
             tasks.create_task(RaGuard(self.switch).run())
             tasks.create_task(NodeAnnotations(self.client, self.nodes, self._options.node_name, self.switch, self.host, self.objects).run())
             self.host.changes.listen(self.objects.changed)
             if not self._options.non_primary:  # else the first plugin says it
-                tasks.create_task(NetworkCondition(self.client, self.nodes, self._options.node_name, self._unavailable, self.objects).run())
+                condition = NetworkCondition(
+                    self.client, self.nodes, self._options.node_name, self._unavailable, lambda: self.check.warnings, self.objects
+                )
+                tasks.create_task(condition.run())
             await asyncio.gather(*(reflector.synced() for reflector in reflectors))
             await self._wait_for_plugin_kinds(tasks)
             self._synced = True
@@ -360,7 +368,7 @@ class Agent:
             self._bound = True
             self.host.changed()
             log.info("agent.serving", socket=self._options.cni_socket)
-            await self.host.changes.wait_until(lambda: not self.unready() and not self._findings.unready)
+            await self.host.changes.wait_until(lambda: not (self.unready() or self._findings.unready or self.check.errors))
             written = await self._offer_network()
             log.info("agent.ready", mtu=self.host.mtu, configuration_written=written)
 
@@ -417,9 +425,12 @@ class Agent:
         if waiting:
             await asyncio.wait(waiting, timeout=START_TIMEOUT)
 
+    def _tunnel(self) -> Tunnel | None:
+        return tunnel_of(self.host.tunnel_link, self.switch.external_ids, self.nodes.all(), userspace=self.switch.userspace)
+
     def _unavailable(self) -> list[str]:
         """Why new pods get no network here. If the node's own port works, pods' ports do."""
-        if reasons := self._findings.errors or list(self.host.problems):
+        if reasons := [*self._findings.errors, *self.check.errors] or list(self.host.problems):
             return reasons
         port = self.switch.interfaces.get(NODE_LINK)
         if self._synced and port is not None and port.external_ids.get("ovn-installed") == "true":

@@ -1,4 +1,4 @@
-"""Netlink notifications about changes of links, addresses, routes, rules, our nftables table, and chains of the hook ``forward``.
+"""Netlink notifications about changes of links, addresses, routes, rules, forwarding, and nftables.
 
 They only say that something changed; the caller then reads the state.
 """
@@ -16,8 +16,8 @@ from ovnloom.agent.nft import TABLE
 _NETFILTER = 12  # NETLINK_NETFILTER
 _SOL_NETLINK, _ADD_MEMBERSHIP = 270, 1
 # rtnetlink(7): RTMGRP_LINK, RTMGRP_IPV4_IFADDR, RTMGRP_IPV4_ROUTE, RTMGRP_IPV4_RULE, RTMGRP_IPV6_IFADDR, RTMGRP_IPV6_ROUTE, and the bit
-# of RTNLGRP_IPV6_RULE, which has no name there
-_ROUTE_GROUPS = 0x1 | 0x10 | 0x40 | 0x80 | 0x100 | 0x400 | 0x40000
+# of RTNLGRP_IPV6_RULE, RTNLGRP_IPV4_NETCONF and RTNLGRP_IPV6_NETCONF, which have no name there
+_ROUTE_GROUPS = 0x1 | 0x10 | 0x40 | 0x80 | 0x100 | 0x400 | 0x40000 | 0x800000 | 0x1000000
 _NFTABLES_GROUP = 7  # NFNLGRP_NFTABLES
 _OURS = TABLE.encode() + b"\0"
 # linux/netfilter/nf_tables.h: of a chain that is made or gets another policy, NFTA_HOOK_HOOKNUM (NF_INET_FORWARD) and the head of
@@ -27,19 +27,23 @@ _RULE_CHAIN = 2
 
 # rtnetlink(7): RTM_NEWLINK, RTM_DELLINK; RTM_NEWADDR, RTM_DELADDR; RTM_NEWROUTE, RTM_DELROUTE
 _LINK_MESSAGES, _ADDRESS_MESSAGES, _ROUTE_MESSAGES = (16, 17), (20, 21), (24, 25)
+_NETCONF_MESSAGES, _ALL_LINKS = (80, 81), struct.pack("=i", -1)  # RTM_NEWNETCONF, RTM_DELNETCONF; NETCONFA_IFINDEX_ALL
+# NFT_MSG_NEWSETELEM, NFT_MSG_DELSETELEM: block lists change all the time; NFT_MSG_NEWGEN ends each transaction
+_NO_RULES = tuple(10 << 8 | number for number in (12, 14, 15))
+_NO_FIREWALLS = (TABLE.encode(), b"kube-proxy\0", b"KUBE-", b"CNI-")
 _LOCAL_TABLE = 255  # the kernel's own: a route for each address
 IPVS = "kube-ipvs0"  # where kube-proxy puts an address for each Service, if it uses IPVS
 
 
 class Notifications:
     """Calls *network* and *firewall* in the event loop after changes. Only links in *links* count (empty: all), and of other
-    firewalls only rules in *chains*.
+    firewalls only rules in *chains*. *rulesets* is called after any change of another firewall.
 
     Sockets belong to the namespace in which ``start`` is called.
     """
 
-    def __init__(self, network: Callable[[], None], firewall: Callable[[], None]) -> None:
-        self._network, self._firewall = network, firewall
+    def __init__(self, network: Callable[[], None], firewall: Callable[[], None], rulesets: Callable[[], None] = lambda: None) -> None:
+        self._network, self._firewall, self._rulesets = network, firewall, rulesets
         self.links: frozenset[str] = frozenset()
         self.chains: frozenset[str] = frozenset()
         self._sockets: list[socket.socket] = []
@@ -60,10 +64,14 @@ class Notifications:
             return not self.links or any(name.encode() + b"\0" in message for name in self.links)
         if kind in _ADDRESS_MESSAGES:
             return int.from_bytes(message[20:24], sys.byteorder) != _index(IPVS)
+        if kind in _NETCONF_MESSAGES:  # `sysctl --system` or a firewall's restart may turn forwarding off
+            return message[24:28] == _ALL_LINKS
         return kind not in _ROUTE_MESSAGES or message[20] != _LOCAL_TABLE
 
     def _concerns_firewall(self, message: bytes) -> bool:
         """Changes of every table come (kube-proxy makes many)."""
+        if int.from_bytes(message[4:6], sys.byteorder) not in _NO_RULES and not any(name in message for name in _NO_FIREWALLS):
+            self._rulesets()
         return _OURS in message or _FORWARD in message or any(_of_chain(name) in message for name in self.chains)
 
     def _listen(self, protocol: int, groups: int, membership: int, callback: Callable[[], None], concerns: Callable[[bytes], bool]) -> None:

@@ -64,6 +64,8 @@ def _lines(installation: Installation) -> Iterator[str]:
         [(component.name, f"{component.ready} of {component.pods} ready", _images(component)) for component in installation.components]
     )
     yield from ("", f"nodes    {installation.healthy_nodes} of {installation.nodes} can give pods a network")
+    if excluded := installation.excluded:
+        yield f"         {len(excluded)} more without this network: {', '.join(excluded[:5])}{', …' if excluded[5:] else ''}"
     yield f"plugins  {', '.join(installation.plugins)}"
     yield f"tenants  {MODES[installation.tenants]}"
     yield ""

@@ -2,9 +2,11 @@
 
 from __future__ import annotations
 
+import json
 import re
 import sys
 from collections.abc import Mapping
+from typing import Any
 
 from ovnloom.cli.kubectl_ko.cluster import Cluster
 from ovnloom.cli.kubectl_ko.collect import ask_each, run_commands
@@ -15,6 +17,7 @@ ENVIRONMENT = {
     "kube-ovn": 'cd /etc/cni/net.d && grep -lsE \'"type": *"kube-ovn"\' *',
     "multus": 'cd /etc/cni/net.d && grep -lsE \'"type": *"multus[a-z-]*"\' *',
     "cilium": 'cd /etc/cni/net.d && grep -lsE \'"type": *"cilium-cni"\' *',
+    "runtime": "cat /run/install-cni/findings.json 2>/dev/null",
     "datapath": "ovs-vsctl --timeout=5 --db=unix:/run/openvswitch/db.sock get Bridge br-int datapath_type",
     "probing": "cat /proc/sys/net/ipv4/tcp_mtu_probing",
     "recycle": "cat /proc/sys/net/ipv4/tcp_tw_recycle 2>/dev/null",
@@ -30,22 +33,30 @@ def env_check(cluster: Cluster, words: list[str]) -> None:
     if words:
         raise UsageError("it takes no arguments")
     wrong = False
+    conditions = {node["metadata"]["name"]: network_condition(node) for node in cluster.objects("nodes")}
     for pod, facts in ask_each(cluster.pods_of("kube-ovn-cni"), lambda pod: run_commands(cluster, pod, ENVIRONMENT)):
         print("*" * 48, f"Start environment check for Node {pod.node}", "*" * 48, sep="\n")
         if isinstance(facts, CommandError):
             print(f"Error: {facts}")
             wrong = True
             continue
-        for number, (title, faults) in enumerate(environment_faults(facts).items(), 1):
+        for number, (title, faults) in enumerate(environment_faults(facts, conditions.get(pod.node)).items(), 1):
             print(f"{number}) check {title}{'' if faults else ': ok'}", *(f"   {fault}" for fault in faults), sep="\n")
             wrong = wrong or any(fault.startswith("Error") for fault in faults)
     sys.exit(1 if wrong else 0)
 
 
-def environment_faults(facts: Mapping[str, str]) -> dict[str, list[str]]:
-    """By what was checked. A message that begins with Error is a fault; others are worth a look."""
-    cni = configuration_faults(facts)
-    system = []
+def network_condition(node: Mapping[str, Any]) -> dict[str, str]:
+    conditions = node.get("status", {}).get("conditions", ())
+    return next((condition for condition in conditions if condition["type"] == "NetworkUnavailable"), {})
+
+
+def environment_faults(facts: Mapping[str, str], condition: Mapping[str, str] | None = None) -> dict[str, list[str]]:
+    """By what was checked. A message that begins with Error is a fault; others are worth a look. *condition*: the agent's own verdict."""
+    runtime, condition = json.loads(facts.get("runtime") or "{}"), condition or {}
+    errors = [f"Error: {error}" for error in runtime.get("errors", ())]
+    cni = [*(errors or configuration_faults(facts)), *runtime.get("warnings", ())]
+    system = [f"Error: {condition.get('message')}"] if condition.get("status") == "True" and not errors else []
     if facts["probing"].strip() == "0":
         system.append("net.ipv4.tcp_mtu_probing is 0: where a path has a smaller MTU and drops ICMP, connections hang; 1 finds it out")
     if facts["recycle"].strip() == "1":
@@ -54,11 +65,11 @@ def environment_faults(facts: Mapping[str, str]) -> dict[str, list[str]]:
     checksums = [f"{', '.join(bad)}: if they grow, `ethtool -K NIC tx off` on the NIC of the tunnels helps"] if bad else []
     searched = [word for line in facts["resolv"].splitlines() if line.startswith("search ") for word in line.split()[1:] if word != "."]
     dns = [f"pods search names in {' '.join(searched)}, too: a wildcard there answers for Services"] if searched else []
-    firewall = []
+    firewall = [f"Error: {condition['message']}"] if condition.get("reason") == "FirewallDropsTraffic" else []
     if "firewalld" in facts["tables"]:
-        firewall.append("firewalld is active: let the ports between nodes pass (docs/install.md)")
+        firewall.append("firewalld is active: let the ports between nodes pass (docs/distributions.md)")
     if facts["input"].strip() == "-P INPUT DROP":
-        firewall.append("iptables drops what comes in by default: let the ports between nodes pass (docs/install.md)")
+        firewall.append("iptables drops what comes in by default: let the ports between nodes pass (docs/distributions.md)")
     open_ports = re.search(r"(?<!\d)(6081|4789)\b", facts["tunnels"])  # a socket, or a port such as genev_sys_6081
     tunnels = [] if open_ports else ["the tunnels' port is not open: with more than one node, see whether ovs-ovn is healthy"]
     titles = ("cni configuration", "system ipv4 config", "checksum value", "dns config", "firewall config", "geneve 6081 connection")

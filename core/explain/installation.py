@@ -43,7 +43,8 @@ class Component:
 class Installation:
     """*leaders*: the pod that leads, by what it leads. *problems* are messages, the most fundamental first.
 
-    *tenants*: ``strict`` if users of the cluster distrust each other, else ``trusting``.
+    *tenants*: ``strict`` if users of the cluster distrust each other, else ``trusting``. *excluded* are the nodes that are not meant
+    to have this network; *nodes* does not count them.
     """
 
     versions: Mapping[str, str]
@@ -54,6 +55,7 @@ class Installation:
     plugins: Sequence[str]
     problems: Sequence[str]
     tenants: str
+    excluded: Sequence[str] = ()
 
     @property
     def healthy(self) -> bool:
@@ -64,7 +66,8 @@ def installation(
     cluster: ClusterState, versions: Mapping[str, str], plugins: Sequence[str], errors: Mapping[Key, Sequence[str]], tenants: str
 ) -> Installation:
     """*errors*: what is wrong with objects, or with a plugin that reads them. *tenants*: as ``core.tenants.answer`` says it."""
-    of_nodes = {name: list(node.problems(name, cluster)) for name in sorted(cluster.nodes)}
+    excluded = {name for name in cluster.nodes if node.excluded(name, cluster)}
+    of_nodes = {name: list(node.problems(name, cluster)) for name in sorted(cluster.nodes.keys() - excluded)}
     problems = [
         *_databases(cluster),
         *_leaders(cluster),
@@ -81,6 +84,7 @@ def installation(
         plugins,
         list(dict.fromkeys(problems)),  # a database that does not answer is a problem of every node
         tenants,
+        sorted(excluded),
     )
 
 

@@ -8,12 +8,13 @@ from datetime import UTC, datetime
 from ovnloom.core.explain.cluster_state import AGENT, SWITCH, ClusterState, LiveObject, full_name, why_not_ready
 from ovnloom.core.explain.stages import Stage, State, in_order
 from ovnloom.core.kube.kinds import readable
-from ovnloom.core.names import ALLOCATED, IP_ADDRESS
+from ovnloom.core.names import ALLOCATED, CHASSIS, IP_ADDRESS
 from ovnloom.core.ovn.southbound import Chassis
 
 # the kubelet's words for a runtime that has no CNI configuration or whose plugin says that it cannot serve
 _NO_NETWORK = ("networkpluginnotready", "cni plugin not initialized", "cni config uninitialized", "no networks found")
 DAEMONS = {AGENT: "kube-ovn-cni", SWITCH: "ovs-ovn"}  # label `app` -> DaemonSet
+FIREWALL_DROPS = "FirewallDropsTraffic"  # a reason of the condition NetworkUnavailable (agent/condition.py)
 MAX_FLOW_DELAY = 5.0  # seconds that an ovn-controller may take to install a generation
 
 
@@ -28,7 +29,7 @@ def stages(name: str, cluster: ClusterState) -> list[Stage]:
             _chassis(name, cluster),
             _tunnel(name, node, cluster),
             _generation(name, cluster),
-            _daemon("agent", AGENT, name, cluster),
+            _agent(name, node, cluster),
             _join_address(name, node),
             _node_ready(name, node, cluster),
         ]
@@ -46,11 +47,30 @@ def problems(name: str, cluster: ClusterState) -> Iterator[str]:
         _chassis(name, cluster),
         _tunnel(name, node, cluster),
         _generation(name, cluster),
-        _daemon("agent", AGENT, name, cluster),
+        _agent(name, node, cluster),
         _node_ready(name, node, cluster),
     ):
         if stage.state is State.BLOCKED:
             yield stage.message
+
+
+def excluded(name: str, cluster: ClusterState) -> bool:
+    """Whether the node is not meant to have this network (the chart's value ``nodes``): our DaemonSets have pods, but only elsewhere."""
+    elsewhere = all(cluster.our_pods(app) and not cluster.our_pods(app, name) for app in DAEMONS)
+    return elsewhere and CHASSIS not in cluster.nodes[name].metadata.annotations
+
+
+def _agent(name: str, node: LiveObject, cluster: ClusterState) -> Stage:
+    """What the agent says of its host is better than that its pod is not ready."""
+    stage, condition = _daemon("agent", AGENT, name, cluster), node.condition("NetworkUnavailable")
+    pods = cluster.our_pods(AGENT, name)
+    if not pods and not cluster.our_pods(SWITCH, name) and CHASSIS in node.metadata.annotations:
+        hint = f"if it has left this network for good, run kubectl annotate node {name} {CHASSIS}-"
+        return _blocked("agent", f"{stage.message}; {hint}")
+    runs = any(container.state.running for pod in pods for container in pod.status.container_statuses[:1])
+    if runs and (condition.status == "True" or condition.reason == FIREWALL_DROPS):
+        return _blocked("agent", f"node {name}: {condition.message or condition.reason}")
+    return stage
 
 
 def _blocked(stage: str, message: str) -> Stage:

@@ -113,7 +113,7 @@ def old_iptables(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     need_node()
     root = root_folder()
     if not shutil.which("iptables-legacy"):
-        for program in forwarding.LEGACY:
+        for program in (f"{name}{part}" for name in forwarding.LEGACY for part in ("", "-save", "-restore")):
             script = f'#!/bin/sh\nexec unshare -m sh -c \'mount -t tmpfs t {root}/run; exec chroot {root} {program} "$@"\' - "$@"\n'
             (tmp_path / program).write_text(script)
             (tmp_path / program).chmod(0o755)

@@ -7,6 +7,7 @@ import json
 import os
 from collections.abc import AsyncIterator, Iterator
 from contextlib import asynccontextmanager, suppress
+from dataclasses import replace
 from pathlib import Path
 
 import aiohttp
@@ -46,11 +47,11 @@ def api(a_node: Node) -> Iterator[ApiServer]:
 
 
 @asynccontextmanager
-async def daemon(a_node: Node, api: ApiServer, conf_dir: Path) -> AsyncIterator[Agent]:
+async def daemon(a_node: Node, api: ApiServer, conf_dir: Path, findings: str = "") -> AsyncIterator[Agent]:
     socket = str(a_node.home / "cni.sock")
     options = Options("node1", str(api.kubeconfig), cni_socket=socket, ovs_socket=a_node.endpoint, conf_dir=str(conf_dir), timeout=PATIENCE)
     async with Client.load(str(api.kubeconfig)) as client:
-        agent = Agent(load(AGENT, Config()), client, options)
+        agent = Agent(load(AGENT, Config()), client, replace(options, findings=findings))
         task = asyncio.create_task(agent.run())
         try:
             yield agent
@@ -169,6 +170,44 @@ async def test_a_node_without_a_network_says_so_and_takes_it_back(
         await asyncio.to_thread(api.request, "PATCH", "/api/v1/nodes/node1", {"metadata": {"labels": {"after": "it"}}}, content_type=MERGE)
         await asyncio.wait_for(agent.objects.until(lambda: labelled(agent, "after") or None), PATIENCE)
         assert agent.client.writes == writes, "a heartbeat, which it has seen by now, is no reason to write"
+
+
+async def test_a_node_that_cannot_start_pods_gets_no_configuration_and_says_why(
+    a_node: Node, api: ApiServer, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr("ovnloom.agent.condition.GRACE_PERIOD", 0.2)
+    findings, configuration = tmp_path / "findings.json", tmp_path / conflist.FILE
+
+    def install_cni_finds(*errors: str) -> None:
+        (tmp_path / "new").write_text(json.dumps({"errors": errors, "warnings": ["never mind"]}))
+        (tmp_path / "new").replace(findings)
+
+    async def says(status: str, words: str) -> None:
+        def said() -> bool:
+            conditions = json.loads(api.request("GET", "/api/v1/nodes/node1"))["status"].get("conditions", ())
+            return any(one["status"] == status and words in one["message"] for one in conditions)
+
+        await asyncio.to_thread(wait, said, words)
+
+    await asyncio.to_thread(api.request, "PATCH", "/api/v1/nodes/node1", notes(NODE_NOTES), content_type=MERGE)
+    async with daemon(a_node, api, tmp_path, str(findings)) as agent:
+        await served(agent)
+        assert not configuration.exists() and "has not checked the node yet" in (await readyz())[1]
+        await asyncio.to_thread(a_node.vsctl, "--no-wait", "set", "Interface", "ovn0", "external_ids:ovn-installed=true")
+        install_cni_finds("portmap is missing")
+        await says("True", "portmap is missing")
+        assert not configuration.exists() and await readyz() == (503, "portmap is missing\n")
+        install_cni_finds()
+        await says("False", "has its flows")
+        assert configuration.exists() and (await readyz())[0] == 200
+        install_cni_finds("another sorts first")
+        await says("True", "another sorts first")
+        assert configuration.exists(), "without it running pods would be evicted, and could not end"
+        install_cni_finds()
+        agent.check._report([], ["tunnels are dropped"])
+        await says("False", "tunnels are dropped")
+    async with daemon(a_node, api, tmp_path, str(findings)):
+        await says("False", "has its flows")
 
 
 def unavailable(status: str) -> dict[str, object]:

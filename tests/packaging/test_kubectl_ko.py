@@ -382,6 +382,8 @@ SOUND = {
             {"cni": "05-cilium.conflist", "kube-ovn": "05-cilium.conflist", "cilium": "05-cilium.conflist", "datapath": "netdev\n"},
             "pods isolated by an ingress policy fail HTTP and TCP probes",
         ),
+        ({"cni": "", "runtime": '{"errors": ["portmap cannot run"], "warnings": []}'}, "Error: portmap cannot run"),
+        ({"runtime": '{"errors": [], "warnings": ["no iptables"]}'}, "no iptables"),
         ({"probing": "0\n"}, "tcp_mtu_probing is 0"),
         ({"recycle": "1\n"}, "Error: net.ipv4.tcp_tw_recycle is 1"),
         ({"counters": "Udp: InDatagrams InCsumErrors\nUdp: 9 7\n"}, "UdpInCsumErrors 7"),
@@ -395,6 +397,12 @@ def test_what_disturbs_on_a_node(change: dict[str, str], fault: str) -> None:
     assert not any(environment_faults(SOUND).values())
     [found] = [fault for faults in environment_faults({**SOUND, **change}).values() for fault in faults]
     assert fault in found
+
+
+@pytest.mark.parametrize(("status", "reason"), [("True", "JoinSubnetGatewayUnreachable"), ("False", "FirewallDropsTraffic")])
+def test_what_the_agent_says_of_its_host_is_an_error(status: str, reason: str) -> None:
+    found = environment_faults(SOUND, {"status": status, "reason": reason, "message": "do this"})
+    assert [fault for faults in found.values() for fault in faults] == ["Error: do this"]
 
 
 def test_the_userspace_datapath_has_a_port_for_tunnels_and_no_socket() -> None:

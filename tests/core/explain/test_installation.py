@@ -81,7 +81,8 @@ def test_programs_can_read_it() -> None:
 
 
 def test_each_problem_is_said_once_with_a_way_out() -> None:
-    away = replace(HEALTHY, southbound="refused", nodes=dict.fromkeys(("n1", "n2"), CLUSTER.nodes["n1"]))
+    abandoned = seen({"metadata": {"name": "n2", "annotations": {"ovn.kubernetes.io/chassis": "c2"}}})
+    away = replace(HEALTHY, southbound="refused", nodes={**CLUSTER.nodes, "n2": abandoned})
     problems = status(away).problems
     assert len([problem for problem in problems if "southbound database does not answer" in problem]) == 1
     assert any("node n2 has no pod of DaemonSet kube-system/kube-ovn-cni" in problem for problem in problems)
@@ -149,3 +150,33 @@ def test_an_update_that_is_under_way() -> None:
 def test_a_screen_is_not_flooded() -> None:
     errors = {Key("pods", "shop", f"p{number:02}"): ["no address"] for number in range(40)}
     assert "… and 25 more; -o json has all of them" in as_text(status(errors=errors))
+
+
+def test_an_excluded_node_is_no_problem_unless_it_had_this_network() -> None:
+    found = status(replace(HEALTHY, nodes={**HEALTHY.nodes, "virtual": seen({"metadata": {"name": "virtual"}})}))
+    assert found.healthy and "1 of 1 can give pods a network\n         1 more without this network: virtual\n" in as_text(found)
+    former = seen({"metadata": {"name": "n2", "annotations": {"ovn.kubernetes.io/chassis": "c2"}}})
+    found = status(replace(HEALTHY, nodes={**HEALTHY.nodes, "n2": former}))
+    assert "kubectl annotate node n2 ovn.kubernetes.io/chassis-" in as_text(found)
+
+
+def test_without_our_pods_anywhere_no_node_counts_as_excluded() -> None:
+    found = status(replace(HEALTHY, ours=PODS[:2], nodes={"n2": seen({"metadata": {"name": "n2"}})}))
+    assert (found.nodes, found.healthy_nodes) == (1, 0)
+
+
+def test_what_an_agent_says_of_its_host_is_a_problem() -> None:
+    agent = pod("kube-ovn-cni", status={**RUNS, "containerStatuses": [{"name": "cni-server", "state": {"running": {}}}]})
+    for state, reason in (("True", "JoinSubnetGatewayUnreachable"), ("False", "FirewallDropsTraffic")):
+        said = [
+            {"type": "Ready", "status": "True"},
+            {"type": "NetworkUnavailable", "status": state, "reason": reason, "message": "do this"},
+        ]
+        node = replace_status(HEALTHY.nodes["n1"], said)
+        assert status(replace(HEALTHY, ours=(*PODS[:2], agent, PODS[3]), nodes={"n1": node})).problems == ["node n1: do this"]
+
+
+def replace_status(node: LiveObject, said: list[dict[str, str]]) -> LiveObject:
+    made = seen({"status": {"conditions": said}})
+    made.metadata, made.status.addresses = node.metadata, node.status.addresses
+    return made
