@@ -61,7 +61,9 @@ def tables() -> tuple[Table, ...]:
 
 def _saved(program: str) -> Table:
     text = _run(f"{program}-save", "-t", "filter")
-    return Table((f"{program}-restore",), re.sub(r"(?m)^#.*\n| \[\d+:\d+\]$", "", text))  # without times and counters
+    # kube-proxy's rules need ipsets and nfacct counters that the copy lacks, and concern Services only
+    lines = (line for line in text.splitlines(keepends=True) if not line.startswith("#") and "KUBE-" not in line)
+    return Table((f"{program}-restore",), re.sub(r" \[\d+:\d+\]", "", "".join(lines)))  # without counters
 
 
 def faults(copied: tuple[Table, ...], tunnel: Tunnel) -> list[str]:

@@ -95,7 +95,9 @@ def _plugin_faults(to_run: list[str], to_find: list[str], runtime: Runtime) -> I
     """Plugins of others are not run: they may need more rights than we have."""
     for name in (*to_run, *to_find):
         path = next((folder / name for folder in runtime.bin_dirs if os.path.isfile(folder / name)), None)  # noqa: PTH113 - any name
-        if path is None:
+        if path is None and (links := [folder / name for folder in runtime.bin_dirs if os.path.lexists(folder / name)]):
+            yield f"the CNI plugin {links[0]} is no file, or a link that leads nowhere: delete it"
+        elif path is None:
             fix = "make that folder writable, or set containerd's bin_dir to one that is" if name in to_run else "install it there"
             yield f"the CNI plugin {name[:60]!r} is not in {' or '.join(map(str, runtime.bin_dirs))}, where containerd looks: {fix}"
         elif name in to_run and (reason := _cannot_run(path)):

@@ -25,6 +25,7 @@ from ovnloom.cni.runtime import Runtime
 
 SETTLE = 0.5  # seconds: files change in bursts
 LONGEST_PAUSE = 300.0  # seconds between two tries, while something is wrong that no file may tell the end of
+NOT_INSTALLED = "CNI plugins cannot be installed"
 LOCK = Path("/run/kube-ovn-install-cni.lock")
 
 
@@ -47,7 +48,7 @@ def converge(payload: plugins.Payload, settings: Settings, found: Runtime | None
         try:
             plugins.install(payload, folder, searched)
         except OSError as error:
-            failures.append(f"CNI plugins cannot be installed in {folder} ({error.strerror})")
+            failures.append(f"{NOT_INSTALLED} in {folder} ({error.strerror})")
             return False
         return True
 
@@ -75,7 +76,10 @@ def keep(payload: plugins.Payload, settings: Settings, pod_uid: str, report: tup
         if findings != reported:
             _report(findings, *report)
             reported, pause = findings, 1.0
-        pause = min(2 * pause, LONGEST_PAUSE) if findings.errors or not answer or not changes else 1.0
+        failed = any(NOT_INSTALLED in text for text in (*findings.errors, *findings.warnings))
+        if failed and changes:
+            changes.drain()  # on a full disk the attempt itself is a change
+        pause = min(2 * pause, LONGEST_PAUSE) if failed or findings.errors or not answer or not changes else 1.0
         if select.select([changes] if changes else [], [], [], pause if pause > 1.0 else None)[0]:
             time.sleep(SETTLE)
             pause = 1.0

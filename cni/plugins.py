@@ -84,8 +84,11 @@ def _put(source: int, target: Path) -> None:
         return
     fresh = target.with_name(f".{target.name}.new")
     fresh.unlink(missing_ok=True)
-    with fresh.open("xb") as file:
-        file.write(content)
-        os.fchmod(file.fileno(), 0o755)
-    fresh.replace(target)
+    try:
+        with fresh.open("xb") as file:
+            file.write(content)
+            os.fchmod(file.fileno(), 0o755)
+        fresh.replace(target)
+    finally:
+        fresh.unlink(missing_ok=True)
     print(f"installed {target}", flush=True)

@@ -63,6 +63,9 @@ async def test_the_kernel_decides_whether_tunnels_pass(tunnel: Tunnel, rule: str
 async def test_the_old_iptables_counts_too(old_iptables: None) -> None:
     def work() -> None:
         sh("iptables-legacy", "-P", "INPUT", "DROP")
+        sh("iptables-legacy", "-N", "KUBE-FORWARD")
+        sh("iptables-legacy", "-A", "FORWARD", "-j", "KUBE-FORWARD")
+        assert "KUBE" not in firewall_probe.tables()[0].text, "kube-proxy's rules cannot be loaded elsewhere"
         assert "drops tunnel packets" in faults()[0]
         sh("iptables-legacy", "-A", "INPUT", "-p", "udp", "--dport", "6081", "-j", "ACCEPT")
         assert not faults()

@@ -124,6 +124,12 @@ def test_the_chart_can_do_without_the_root_folder() -> None:
         assert not any("restartPolicy" in container for container in pod["initContainers"])
 
 
+def test_the_installer_knows_that_another_plugin_is_first_however_that_is_said() -> None:
+    for values in ({"cni_conf": {"NON_PRIMARY_CNI": True}}, {"config": {"cluster": {"nonPrimaryCni": True}}}):
+        [installer] = find(render(**values), "DaemonSet", "kube-ovn-cni")["spec"]["template"]["spec"]["initContainers"]
+        assert {"name": "NON_PRIMARY_CNI", "value": "true"} in installer["env"]
+
+
 def test_debian_as_it_comes_gets_plugins_keeps_them_and_is_left_as_it_was(node: Node) -> None:
     node.containerd()
     installer = node.install()
@@ -194,11 +200,26 @@ def test_what_stops_pods_is_an_error_until_it_is_mended(node: Node) -> None:
         ),
         ('echo \'{"type": "multus"}\' > 00-multus.conf', "'multus' is not in /usr/lib/cni", "touch /usr/lib/cni/multus"),
         ("echo '#!/lib/ld-musl.so' > /usr/lib/cni/portmap", "portmap cannot run (its interpreter is missing)", "rm /usr/lib/cni/portmap"),
+        (
+            "ln -sf /gone /usr/lib/cni/loopback",
+            "/usr/lib/cni/loopback is no file, or a link that leads nowhere",
+            "rm /usr/lib/cni/loopback",
+        ),
     ):
         node.shell(f"cd /etc/cni/net.d; {break_it}")
         node.says((error,))
         node.shell(f"cd /etc/cni/net.d; {mend}")
         node.says()
+
+
+def test_a_full_disk_is_named_and_left_without_half_a_plugin(node: Node) -> None:
+    node.shell("mkdir /usr/lib/cni; mount -t tmpfs -o size=1m tmpfs /usr/lib/cni")
+    node.containerd()
+    node.install()
+    node.says(("'portmap' is not in", "'loopback' is not in"), ("No space left on device",))
+    wait_for(lambda: not node.shell("find /usr/lib/cni -name '*.new'"))
+    node.shell("mount -o remount,size=50m /usr/lib/cni")
+    node.says()
 
 
 def test_a_chosen_priority_may_let_another_network_come_first(node: Node) -> None:

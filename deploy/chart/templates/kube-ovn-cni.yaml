@@ -41,7 +41,7 @@ spec:
           env:
             {{- include "ovnloom.cniVariables" . | nindent 12 }}
             - {name: CNI_CONFIG_PRIORITY, value: {{ quote $priority }}}
-            - {name: NON_PRIMARY_CNI, value: {{ .Values.cni_conf.NON_PRIMARY_CNI | default false | quote }}}
+            - {name: NON_PRIMARY_CNI, value: {{ (include "ovnloom.config" . | fromYaml).cluster.nonPrimaryCni | default false | quote }}}
             - {name: CNI_FINDINGS, value: /run/install-cni/findings.json}
           volumeMounts:
             - {name: node-root, mountPath: /node, mountPropagation: HostToContainer}
