@@ -153,9 +153,9 @@ class Cluster:
             return probes.first_responding(pods)
 
     def pod_on_node(self, app: str, node: str) -> Pod:
-        """The pod of a DaemonSet on *node*."""
+        """The pod of a DaemonSet on *node*. During an update ovs-ovn has two, which reach the same daemons; the older one goes soon."""
         if pods := self.pods(f"app={app}", node):
-            return pods[0]
+            return max(pods, key=lambda pod: (pod.ready, pod.object["metadata"].get("creationTimestamp", "")))
         nodes = [each["metadata"]["name"] for each in self.objects("nodes")]
         if node not in nodes:
             raise CommandError(f"there is no node {node!r}; there are {', '.join(nodes[:20])}{', …' if len(nodes) > 20 else ''}")

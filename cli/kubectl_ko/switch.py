@@ -91,7 +91,7 @@ def interface(cluster: Cluster, pod: Pod, port: str) -> dict[str, str]:
 def switch_trace(cluster: Cluster, node: str, condition: str, flow: str) -> str:
     """What the switch on *node* does with *flow*, which comes from the interface that *condition* finds; or `error: …`."""
     try:
-        pod = next(iter(cluster.pods("app=ovs", node)), None)
+        pod = max(cluster.pods("app=ovs", node), key=lambda each: each.ready, default=None)
         if pod is None:
             return f"error: no pod of ovs-ovn on {node}"
         ports = cluster.exec(pod, "ovs-vsctl", "--bare", "--columns=ofport", "find", "Interface", condition).split()

@@ -35,9 +35,13 @@ spec:
             tcpSocket: {port: 8080}  # the kubelet has no token, and asks from another network
             periodSeconds: 3
             timeoutSeconds: 5
+          startupProbe:  # ten minutes, for a starved node
+            tcpSocket: {port: 8080}
+            periodSeconds: 2
+            timeoutSeconds: 10
+            failureThreshold: 300
           livenessProbe:
             tcpSocket: {port: 8080}
-            initialDelaySeconds: 30
             periodSeconds: 15
             timeoutSeconds: 10
             failureThreshold: 5

@@ -5,7 +5,9 @@ from __future__ import annotations
 import json
 from collections.abc import Callable
 
-from tests.e2e.cluster import SYSTEM, Cluster, Pod
+import pytest
+
+from tests.e2e.cluster import SYSTEM, Cluster, Json, Pod, pod_spec
 from tests.e2e.test_restart import NAMESPACE, PING, PORT, PROBE, Stream, answers, pings, pods
 
 __all__ = ["pods"]
@@ -29,3 +31,31 @@ def test_connections_outlive_an_upgrade(cluster: Cluster, pods: tuple[Pod, Pod],
         figures, held = pings(ping.end()), json.loads(tcp.end())
     record("upgrade", {"ping4": figures, "tcp4": held})
     assert held["sent"] == held["came"] > 0
+
+
+BROKEN = """mkdir /broken; printf '#!/bin/sh\\n[ "$1" = --version ]\\n' >/broken/ovn-controller; chmod +x /broken/ovn-controller
+PATH=/broken:$PATH exec /kube-ovn/start-ovs.sh"""
+
+
+@pytest.mark.on_demand
+def test_a_broken_switch_stops_at_the_first_node_and_leaves_it_working(cluster: Cluster, pods: tuple[Pod, Pod]) -> None:
+    def switches() -> dict[str, Json]:
+        return {pod["metadata"]["name"]: pod for pod in cluster.all("pod", SYSTEM, "-l", "app=ovs")}
+
+    def failed() -> list[Json]:
+        new = [pod for name, pod in switches().items() if name not in old]
+        return [pod for pod in new if any(each["restartCount"] for each in pod["status"].get("containerStatuses", ()))]
+
+    cluster.eventually(lambda: len(switches()) == len(cluster.plan.nodes), "one Pod on each node")
+    old = set(switches())
+    command = [{"op": "replace", "path": "/spec/template/spec/containers/0/command", "value": ["bash", "-c", BROKEN]}]
+    cluster.kubectl("-n", SYSTEM, "patch", "daemonset/ovs-ovn", "--type=json", "-p", json.dumps(command))
+    try:
+        cluster.eventually(failed, "a new Pod that has given up")
+        assert len(switches().keys() - old) == 1 and old <= switches().keys()
+        node = failed()[0]["spec"]["nodeName"]
+    finally:
+        cluster.kubectl("-n", SYSTEM, "rollout", "undo", "daemonset/ovs-ovn")
+    cluster.eventually(lambda: set(switches()) == old, "only the old Pods")
+    late = cluster.run_pods(NAMESPACE, pod_spec(NAMESPACE, "after-broken", node=node))[0]
+    cluster.eventually(lambda: answers(cluster, pods[0], late.addresses["4"]), "pings to that node")

@@ -37,7 +37,7 @@ class Box:
         self._started: list[subprocess.Popen[bytes]] = []
         words = ["unshare", "-n", "-m", "-p", "--fork", "--kill-child", "bash", "-euc", SETUP, "-", str(root), str(SCRIPTS)]
         self._init = subprocess.Popen(words, stdin=subprocess.DEVNULL)
-        self._pid = wait_for(self._first_process)
+        self.pid = wait_for(self._first_process)
         wait_for(lambda: self.succeeds("test", "-e", "/mnt/start-db.sh") and self.succeeds("test", "-e", "/sys/class/net/lo"))
 
     def _first_process(self) -> str:
@@ -46,7 +46,7 @@ class Box:
         return Path(f"/proc/{self._init.pid}/task/{self._init.pid}/children").read_text().strip()
 
     def words(self, program: tuple[str, ...]) -> list[str]:
-        return ["nsenter", "-t", self._pid, "-n", "-m", "-p", "--", "chroot", str(self.root), *program]
+        return ["nsenter", "-t", self.pid, "-n", "-m", "-p", "--", "chroot", str(self.root), *program]
 
     def _done(self, program: tuple[str, ...], env: Mapping[str, str]) -> subprocess.CompletedProcess[str]:
         words, whole = self.words(program), {"PATH": PATH, **env}
@@ -63,28 +63,38 @@ class Box:
 
     def path(self, inside: str) -> str:
         """The way from outside to what is *inside*, short enough for a unix socket."""
-        return f"/proc/{self._pid}/root{self.root}{inside}"
+        return f"/proc/{self.pid}/root{self.root}{inside}"
 
     def shell(self, command: str, *, check: bool = True, **env: str) -> str:
         return self.run("bash", "-c", command, check=check, **env)
 
-    def start(self, script: str, log: Path, env: Mapping[str, str]) -> subprocess.Popen[bytes]:
-        """Starts one of the scripts as the first process of a pod would be. Its words go to *log*."""
+    def start(self, script: str, log: Path, env: Mapping[str, str], *rights: str) -> subprocess.Popen[bytes]:
+        """Starts one of the scripts as the first process of a pod would be. Its words go to *log*. *rights*: options of setpriv."""
         with log.open("ab") as out:
-            words = self.words(("setpriv", "--pdeathsig", "KILL", "bash", f"/mnt/{script}"))
+            words = self.words(("setsid", "setpriv", "--pdeathsig", "KILL", *rights, "bash", f"/mnt/{script}"))
             started = subprocess.Popen(words, stdin=subprocess.DEVNULL, stdout=out, stderr=out, env={"PATH": PATH, **env})
         self._started.append(started)
         return started
 
     def end(self, started: subprocess.Popen[bytes]) -> int:
         """Sends TERM to the script, as the kubelet does; its exit status."""
-        os.kill(int(Path(f"/proc/{started.pid}/task/{started.pid}/children").read_text()), signal.SIGTERM)  # nsenter does not pass it on
+        os.kill(_script_of(started), signal.SIGTERM)
         return started.wait(PATIENCE)
+
+    def kill(self, started: subprocess.Popen[bytes]) -> None:
+        """Kills the script and all that it has started."""
+        os.killpg(_script_of(started), signal.SIGKILL)
+        started.wait(PATIENCE)
 
     def close(self) -> None:
         self._init.kill()
         for process in (self._init, *self._started):
             process.wait(PATIENCE)
+
+
+def _script_of(started: subprocess.Popen[bytes]) -> int:
+    """nsenter does not pass signals on."""
+    return int(Path(f"/proc/{started.pid}/task/{started.pid}/children").read_text())
 
 
 def wait_for(condition: Callable[[], object], patience: float = PATIENCE) -> str:

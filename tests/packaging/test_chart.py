@@ -285,10 +285,35 @@ def test_when_the_switches_are_replaced() -> None:
     def strategy(**values: Any) -> Any:
         return find(render(**values), "DaemonSet", "ovs-ovn")["spec"]["updateStrategy"]
 
-    node_by_node = {"type": "RollingUpdate", "rollingUpdate": {"maxSurge": 0, "maxUnavailable": 1}}
+    node_by_node = {"type": "RollingUpdate", "rollingUpdate": {"maxSurge": 1, "maxUnavailable": 0}}
     assert strategy() == strategy(**{"ovs-ovn": {"updateStrategy": None}}) == node_by_node  # null: `helm upgrade --reuse-values`
     assert strategy(**{"ovs-ovn": {"updateStrategy": {"type": "OnDelete"}}}) == {"type": "OnDelete"}
-    assert strategy(**{"ovs-ovn": {"updateStrategy": {"maxUnavailable": "10%"}}})["rollingUpdate"]["maxUnavailable"] == "10%"
+    assert strategy(**{"ovs-ovn": {"updateStrategy": {"maxUnavailable": "10%"}}})["rollingUpdate"] == {
+        "maxSurge": "10%",
+        "maxUnavailable": 0,
+    }
+
+
+def test_two_pods_of_the_switch_fit_on_a_node(manifests: list[Manifest]) -> None:
+    assert "ports" not in container(manifests, "DaemonSet", "ovs-ovn")  # on the host's network the scheduler gives a port to one Pod
+    assert find(manifests, "DaemonSet", "ovs-ovn")["spec"]["template"]["spec"]["priorityClassName"] == "system-node-critical"
+
+
+def test_probes_start_no_program_and_a_slow_start_is_no_death() -> None:
+    plugins = {"morePlugins": {"interconnect": {"server": True}}}
+    for manifest in render(config=plugins, networking={"CLUSTER_NAME": "east"}):
+        for part in manifest.get("spec", {}).get("template", {}).get("spec", {}).get("containers", ()):
+            assert "exec" not in {*part.get("readinessProbe", ()), *part.get("livenessProbe", ())}, part["name"]
+            if "livenessProbe" in part:
+                assert part["startupProbe"]["failureThreshold"] >= 60, part["name"]
+            if port := next((each["value"] for each in part.get("env", ()) if each["name"] == "PROBE_PORT"), None):
+                asked = {(probe["httpGet"]["host"], probe["httpGet"]["port"]) for probe in part.values() if "httpGet" in str(probe)}
+                assert asked == {("127.0.0.1", int(port))}
+
+
+def test_nodes_may_load_the_modules_themselves() -> None:
+    switch = str(find(render(DISABLE_MODULES_MANAGEMENT=True), "DaemonSet", "ovs-ovn"))
+    assert "SYS_MODULE" not in switch and "/lib/modules" not in switch and "'DISABLE_MODULES_MANAGEMENT', 'value': 'true'" in switch
 
 
 @pytest.mark.parametrize("key", ["validatingWebhook", "tenants", "log_conf", "ovs-ovn.updateStrategy", "kube-ovn-cni.maxUnavailable"])

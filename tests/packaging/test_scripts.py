@@ -32,9 +32,9 @@ def test_what_the_chart_calls_is_in_the_image_and_can_be_run() -> None:
     for manifest in render(cleanup={"enabled": "always"}):
         pod = manifest.get("spec", {}).get("template", {}).get("spec", {})
         for part in [*pod.get("initContainers", ()), *pod.get("containers", ())]:
-            for probe in (part, part.get("readinessProbe", {}).get("exec", {}), part.get("livenessProbe", {}).get("exec", {})):
+            for probe in (part, part.get("startupProbe", {}).get("exec", {})):
                 called |= {word for word in probe.get("command", ()) if word.startswith("/kube-ovn/")}
-    assert len(called) == 9
+    assert len(called) == 8
     for word in called:
         assert os.access(SCRIPTS / Path(word).name, os.X_OK), word
 

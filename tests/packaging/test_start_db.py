@@ -7,6 +7,7 @@ from pathlib import Path
 import pytest
 
 from tests.packaging.box import PATIENCE, Box, wait_for
+from tests.packaging.chart import container, render
 from tests.packaging.members import Members, put_certificates
 
 pytestmark = pytest.mark.ovn
@@ -66,6 +67,24 @@ def test_logs_are_in_files_which_stay_small(box: Box, tmp_path: Path) -> None:
     members.nb("--wait=sb", "ls-add", "one")
     assert box.shell("ls /var/log/ovn").split() == [files[0], f"{files[0]}.1", *files[1:]]
     assert 0 < int(box.run("stat", "-c", "%s", "/var/log/ovn/ovn-northd.log")) < 30 << 20
+
+
+def test_a_folder_of_another_user_and_the_kubelets_probes(box: Box, tmp_path: Path) -> None:
+    """Kube-OVN leaves folder and databases to nobody. The script has the capabilities that the chart gives it."""
+    [capability] = container(render(), "Deployment", "ovn-central")["securityContext"]["capabilities"]["add"]
+    box.shell("""mkdir /tmp/db1; cd /tmp/db1
+sed '/"cksum"/d; s/"version": "[0-9.]*"/"version": "1.0.0"/' /usr/share/ovn/ovn-nb.ovsschema >/tmp/old.ovsschema
+ovsdb-tool create ovnnb_db.db /tmp/old.ovsschema
+ovsdb-tool transact ovnnb_db.db '["OVN_Northbound",{"op":"insert","table":"Logical_Switch","row":{"name":"one"}}]'
+chown -R nobody: .; chmod 700 .; chmod 600 ovnnb_db.db .ovnnb*""")
+    members = Members(box, tmp_path / "log", (1,))
+    environment = {**members.environment(1), "PROBE_PORT": "10669"}
+    box.start("start-db.sh", members.log, environment, f"--bounding-set=-all,+{capability.lower()}")
+    wait_for(lambda: box.succeeds("curl", "-sf", "http://127.0.0.1:10669/ready"))
+    assert members.switches() == ["one"] and "schema 1.0.0 becomes" in members.log.read_text()
+    box.run("rm", "/tmp/run1/ovnsb_db.caught-up")
+    answers = box.run("curl", "-s", "-w", "%{http_code} ", "http://127.0.0.1:10669/{live,ready}")
+    assert answers == "ok\n200 OVN_Southbound does not yet have what the other members have\n503"
 
 
 def test_three_members_in_any_order(three: Members) -> None:

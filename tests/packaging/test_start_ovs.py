@@ -58,6 +58,11 @@ class Node:
         assert self.running
         assert self.box.end(self.running) == 0
 
+    def kill(self) -> None:
+        """As when the power fails."""
+        assert self.running
+        self.box.kill(self.running)
+
     def refuses(self, **env: str) -> str:
         """What it says before it ends."""
         self.start(**env)
@@ -198,6 +203,8 @@ def test_other_nodes_see_a_booted_node_when_it_is_configured(registered: Node) -
     wait_for(lambda: "starts when kube-ovn-cni has configured this node" in registered.log.read_text())
     assert registered.vsctl("get", "Interface", "tunnel", "bfd") == "{}"
     assert registered.box.shell("pgrep -x ovn-controller", check=False) == ""
+    # Waiting starts no process: the only new one is the test's own sleep.
+    wait_for(lambda: registered.box.shell("f=/proc/sys/kernel/ns_last_pid; a=$(<$f); sleep 1; echo $(($(<$f) - a))") == "1")
     registered.box.shell(RULES)
     registered.wait_ready()
 
@@ -244,7 +251,8 @@ def test_what_is_wrong_is_named(node: Node) -> None:
     node.box.shell("ip address flush dev tun0")
     assert "tun0 has no address for the tunnels" in node.refuses()
     if not Path("/sys/module/openvswitch").exists():
-        assert "this kernel has no openvswitch module" in node.refuses(DATAPATH_TYPE="system")
+        assert "this kernel has no openvswitch module (modprobe: " in node.refuses(DATAPATH_TYPE="system")
+        assert "(DISABLE_MODULES_MANAGEMENT is true, " in node.refuses(DATAPATH_TYPE="system", DISABLE_MODULES_MANAGEMENT="true")
 
 
 def test_flows_are_kept_from_a_newer_northd_once_there_are_some(registered: Node) -> None:
@@ -300,11 +308,13 @@ def test_the_nic_of_a_physical_network_serves_the_node_after_a_boot(node: Node) 
     node.start(**SOURCES)
     node.wait_running()
     take_nic(node)
-    node.end()
+    old, pid = node.running, node.pid("ovs-vswitchd")
     node.start(**SOURCES)  # only the pod is new
+    wait_for(lambda: node.pid("ovs-vswitchd") not in ("", pid))
     node.wait_running()
+    assert old and node.box.end(old) == 0
     assert node.addresses("br-office") == ["192.0.2.1/24"] and "br-office" in node.vsctl("list-br").split()
-    node.end()
+    node.kill()
     node.box.shell("ip link delete br-office; rm -r /run/openvswitch/uplinks; ip address add 192.0.2.1/24 dev eth0")  # the node has booted
     node.start(**SOURCES)
     node.wait_running()
@@ -315,7 +325,7 @@ def test_the_nic_of_a_physical_network_serves_the_node_if_the_configuration_is_l
     node.start(**SOURCES)
     node.wait_running()
     take_nic(node)
-    node.end()
+    node.kill()
     node.box.shell("rm /etc/openvswitch/conf.db")
     node.start(**SOURCES)
     node.wait_running()

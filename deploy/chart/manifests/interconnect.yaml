@@ -97,12 +97,13 @@ spec:
             - topologyKey: kubernetes.io/hostname
               labelSelector:
                 matchLabels: {app: ovn-ic-server}
-      terminationGracePeriodSeconds: 5
+      terminationGracePeriodSeconds: 30
       containers:
         - name: ovn-ic-server
           command: [/kube-ovn/start-ic-db.sh]
           securityContext:
             runAsUser: 0  # the database folder on the node is root's
+            seLinuxOptions: {type: spc_t}
             readOnlyRootFilesystem: true
             allowPrivilegeEscalation: false
             capabilities: {drop: [ALL]}
@@ -111,11 +112,13 @@ spec:
             - name: POD_IP
               valueFrom: {fieldRef: {fieldPath: status.podIP}}
             - {name: ENABLE_SSL, value: {{ $tls | quote }}}
+            - {name: PROBE_PORT, value: "10671"}
             - {name: TS_NUM, value: {{ $settings.transitSwitches | default 1 | int64 | quote }}}
           readinessProbe:
-            exec: {command: [/kube-ovn/start-ic-db.sh, ready]}
-            periodSeconds: 10
-            timeoutSeconds: 10
+            httpGet: {host: 127.0.0.1, port: 10671, path: /ready}
+            periodSeconds: 5
+            timeoutSeconds: 15
+            failureThreshold: 6
           resources:
             requests: {cpu: 10m, memory: 50Mi}
             limits: {memory: 500Mi}

@@ -41,6 +41,7 @@ spec:
             runAsNonRoot: true
             runAsUser: 65532
             runAsGroup: 0  # the sockets of ovn-central are for root and his group
+            seLinuxOptions: {type: spc_t}  # the type of ovn-central, whose sockets it uses
             readOnlyRootFilesystem: true
             allowPrivilegeEscalation: false
             capabilities: {drop: [ALL]}
@@ -52,9 +53,13 @@ spec:
             httpGet: {path: /readyz, port: 10661{{- if .Values.func.SECURE_SERVING }}, scheme: HTTPS{{ end }}}
             periodSeconds: 3
             timeoutSeconds: 5
+          startupProbe:  # ten minutes, for a starved node
+            httpGet: {path: /healthz, port: 10661{{- if .Values.func.SECURE_SERVING }}, scheme: HTTPS{{ end }}}
+            periodSeconds: 2
+            timeoutSeconds: 10
+            failureThreshold: 300
           livenessProbe:
             httpGet: {path: /healthz, port: 10661{{- if .Values.func.SECURE_SERVING }}, scheme: HTTPS{{ end }}}
-            initialDelaySeconds: 30
             periodSeconds: 15
             timeoutSeconds: 10
             failureThreshold: 5

@@ -81,9 +81,13 @@ spec:
             httpGet: {path: /readyz, port: 10660{{- if .Values.func.SECURE_SERVING }}, scheme: HTTPS{{ end }}}
             periodSeconds: 3
             timeoutSeconds: 5
+          startupProbe:  # ten minutes, for a starved node
+            httpGet: {path: /healthz, port: 10660{{- if .Values.func.SECURE_SERVING }}, scheme: HTTPS{{ end }}}
+            periodSeconds: 2
+            timeoutSeconds: 10
+            failureThreshold: 300
           livenessProbe:
             httpGet: {path: /healthz, port: 10660{{- if .Values.func.SECURE_SERVING }}, scheme: HTTPS{{ end }}}
-            initialDelaySeconds: 30
             periodSeconds: 15
             timeoutSeconds: 10
             failureThreshold: 5

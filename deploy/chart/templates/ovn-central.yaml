@@ -28,16 +28,19 @@ spec:
             - topologyKey: kubernetes.io/hostname
               labelSelector:
                 matchLabels: {app: ovn-central}
-      terminationGracePeriodSeconds: 5
+      terminationGracePeriodSeconds: 30
       containers:
         - name: ovn-central
           {{- include "ovnloom.containerImage" . | nindent 10 }}
           command: [/kube-ovn/start-db.sh]
           securityContext:
-            runAsUser: 0  # the database folder on the node is root's
+            runAsUser: 0  # Kubernetes gives capabilities to no other user
             readOnlyRootFilesystem: true
             allowPrivilegeEscalation: false
-            capabilities: {drop: [ALL]}
+            seLinuxOptions: {type: spc_t}  # folders of the node
+            capabilities:
+              drop: [ALL]
+              add: [DAC_OVERRIDE]  # Kube-OVN gave the folders and the databases to another user
             seccompProfile: {type: RuntimeDefault}
           env:
             - {name: NODE_IPS, value: {{ join "," $members | quote }}}
@@ -60,15 +63,20 @@ spec:
             - {name: OVN_NORTHD_N_THREADS, value: {{ .Values.networking.OVN_NORTHD_N_THREADS | int64 | quote }}}
             {{- include "ovnloom.logLevel" (list . "ovn-central") | nindent 12 }}
             {{- include "ovnloom.logVariable" . | nindent 12 }}
+            - {name: PROBE_PORT, value: "10669"}
             - {name: ELECTION_TIMER, value: {{ .Values.networking.ELECTION_TIMER | int64 | quote }}}
-          readinessProbe:  # it runs programs, so it costs the node more than most of what the pod does
-            exec: {command: [/kube-ovn/ovn-healthcheck.sh, ready]}
-            periodSeconds: 5
+          startupProbe:  # for an hour: a large database on a slow machine, or a member that waits for the others
+            httpGet: {host: 127.0.0.1, port: 10669, path: /live}
+            periodSeconds: 2
             timeoutSeconds: 15
-            failureThreshold: 2
+            failureThreshold: 1800
+          readinessProbe:
+            httpGet: {host: 127.0.0.1, port: 10669, path: /ready}
+            periodSeconds: 3
+            timeoutSeconds: 15
+            failureThreshold: 4
           livenessProbe:
-            exec: {command: [/kube-ovn/ovn-healthcheck.sh, live]}
-            initialDelaySeconds: 30
+            httpGet: {host: 127.0.0.1, port: 10669, path: /live}
             periodSeconds: 30
             timeoutSeconds: 15
             failureThreshold: 3

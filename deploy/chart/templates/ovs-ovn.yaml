@@ -1,5 +1,6 @@
 {{- $update := (index .Values "ovs-ovn").updateStrategy | default dict }}
 {{- $how := $update.type | default "RollingUpdate" }}
+{{- $modules := not .Values.DISABLE_MODULES_MANAGEMENT }}
 apiVersion: apps/v1
 kind: DaemonSet
 metadata:
@@ -10,7 +11,8 @@ spec:
   updateStrategy:
     type: {{ $how }}
     {{- if eq $how "RollingUpdate" }}
-    rollingUpdate: {maxSurge: 0, maxUnavailable: {{ $update.maxUnavailable | default 1 }}}  # the datapath goes with the pod
+    # The new Pod starts beside the old one and takes the switch over; the old one goes when the new one is Ready.
+    rollingUpdate: {maxSurge: {{ $update.maxUnavailable | default 1 }}, maxUnavailable: 0}
     {{- end }}
   selector:
     matchLabels: {app: ovs}
@@ -19,12 +21,12 @@ spec:
       labels: {app: ovs, component: network, type: infra}
     spec:
       hostNetwork: true
-      hostPID: true  # ovs-appctl finds a daemon by its process id, from the other pods too
-      priorityClassName: system-node-critical
+      hostPID: true  # ovs-appctl finds a daemon by its process id, from the other pods too; the next Pod ends this one's daemons
+      priorityClassName: system-node-critical  # on a full node, the new Pod of an update preempts others
       serviceAccountName: ovn-ovs
       automountServiceAccountToken: {{ .Values.networking.ENABLE_SSL }}  # it names the node: the node's certificate is asked for with it
       {{- include "ovnloom.onNodes" . | nindent 6 }}
-      terminationGracePeriodSeconds: 10
+      terminationGracePeriodSeconds: 90  # SUCCESSOR_TIMEOUT, then NICs go back and flows are saved
       containers:
         - name: openvswitch
           {{- include "ovnloom.containerImage" . | nindent 10 }}
@@ -42,7 +44,9 @@ spec:
                 - NET_ADMIN  # the kernel's datapath and its tunnels
                 - NET_BROADCAST  # news of NICs in pods' network namespaces
                 - NET_RAW
+                {{- if $modules }}
                 - SYS_MODULE  # openvswitch, geneve, vxlan
+                {{- end }}
                 - DAC_OVERRIDE  # Kube-OVN gave the node's folders to another user
             {{- end }}
           env:
@@ -50,6 +54,15 @@ spec:
               valueFrom: {fieldRef: {fieldPath: spec.nodeName}}
             - name: POD_IPS
               valueFrom: {fieldRef: {fieldPath: status.podIPs}}
+            - name: POD_UID
+              valueFrom: {fieldRef: {fieldPath: metadata.uid}}
+            - name: POD_GENERATION
+              valueFrom: {fieldRef: {fieldPath: "metadata.labels['pod-template-generation']"}}
+            - {name: SUCCESSOR_TIMEOUT, value: "20"}
+            - {name: PROBE_PORT, value: "10668"}
+            {{- if not $modules }}
+            - {name: DISABLE_MODULES_MANAGEMENT, value: "true"}
+            {{- end }}
             - {name: NODE_IPS, value: {{ include "ovnloom.members" . | quote }}}
             - {name: ENABLE_SSL, value: {{ .Values.networking.ENABLE_SSL | quote }}}
             {{- with .Values.networking.CLUSTER_NAME }}
@@ -65,27 +78,29 @@ spec:
             - {name: TUNNEL_TYPE, value: {{ .Values.networking.TUNNEL_TYPE | quote }}}
             - {name: OVN_REMOTE_PROBE_INTERVAL, value: {{ .Values.networking.OVN_REMOTE_PROBE_INTERVAL | int64 | quote }}}
             - {name: OVN_REMOTE_OPENFLOW_INTERVAL, value: {{ .Values.networking.OVN_REMOTE_OPENFLOW_INTERVAL | int64 | quote }}}
-          startupProbe:  # often, so that an update does not wait; for an hour, because a restart would not bring the databases nearer
-            exec: {command: [/kube-ovn/ovs-healthcheck.sh, ready]}
+          # A program, because the old and the new Pod share the node's ports. It blocks until this Pod is ready, so it usually runs once.
+          startupProbe:  # for an hour, because a restart would not bring the databases nearer
+            exec: {command: [/kube-ovn/probes.py, switch, started]}
             periodSeconds: 2
-            timeoutSeconds: 10
-            failureThreshold: 1800
-          readinessProbe:  # seldom: it runs programs, so it costs the node more than most of what the pod does
-            exec: {command: [/kube-ovn/ovs-healthcheck.sh, ready]}
-            periodSeconds: 15
-            timeoutSeconds: 10
-            failureThreshold: 2
+            timeoutSeconds: 100
+            failureThreshold: 72
+          readinessProbe:
+            httpGet: {host: 127.0.0.1, port: 10668, path: /ready}
+            periodSeconds: 5
+            timeoutSeconds: 15
+            failureThreshold: 3
           livenessProbe:
-            exec: {command: [/kube-ovn/ovs-healthcheck.sh, live]}
-            initialDelaySeconds: 30
+            httpGet: {host: 127.0.0.1, port: 10668, path: /live}
             periodSeconds: 30
-            timeoutSeconds: 10
+            timeoutSeconds: 15
             failureThreshold: 3
           resources:
             requests: {{ toYaml (index .Values "ovs-ovn").requests | nindent 14 }}
             limits: {{ toYaml (index .Values "ovs-ovn").limits | nindent 14 }}
           volumeMounts:
+            {{- if $modules }}
             - {name: modules, mountPath: /lib/modules, readOnly: true}
+            {{- end }}
             - {name: conf, mountPath: /etc/openvswitch}
             - {name: run-openvswitch, mountPath: /run/openvswitch}
             - {name: run-ovn, mountPath: /run/ovn}
@@ -95,7 +110,9 @@ spec:
             - {name: former-tls, mountPath: /var/run/former-tls, readOnly: true}
             {{- end }}
       volumes:
+        {{- if $modules }}
         - {name: modules, hostPath: {path: /lib/modules, type: DirectoryOrCreate}}
+        {{- end }}
         - {name: conf, hostPath: {path: {{ .Values.OPENVSWITCH_DIR }}, type: DirectoryOrCreate}}
         - {name: run-openvswitch, hostPath: {path: /run/openvswitch, type: DirectoryOrCreate}}
         - {name: run-ovn, hostPath: {path: /run/ovn, type: DirectoryOrCreate}}

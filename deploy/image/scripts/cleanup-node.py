@@ -32,7 +32,8 @@ FILES = {
     "ovn/ic": r"\.?ovn_ic_[ns]b_db\.db(\.backup-\d+-\d+)?(\.tmp)?(\.~lock~)?",
     "log-ovn": r"(ovn-controller|ovn-northd|ovsdb-server-(nb|sb|nodes))\.log(\.1)?",
     "log-openvswitch": r"(ovs-vswitchd|ovsdb-server)\.log(\.1)?",
-    "run-openvswitch": PROGRAM + r"|db\.sock|br-(int|phy|wg)\.(mgmt|snoop)|kube-ovn-daemon\.sock",
+    "run-openvswitch": PROGRAM + r"|db\.sock|br-(int|phy|wg)\.(mgmt|snoop)|kube-ovn-daemon\.sock|br-int\.saved(\.new)?|handover",
+    "run-openvswitch/turns": r"owner|next|waiting|request|generation|restored|started-.*|former-(scripts|settings)",
     "run-openvswitch/pinger": r"(health|switch)\.sock",
     "run-openvswitch/pod-ports": r".*\.(json|new)",
     "run-openvswitch/pod-networks": r".*\.(json|new)",
@@ -148,7 +149,7 @@ def clean_switch() -> bool:
             run("ip", "link", "delete", link)
         elif kind:
             print(f"{link} stays: it is a {kind}, not the product's", flush=True)
-    if Path("/sys/module/openvswitch").exists() and not others and not native:
+    if kind_of("ovs-system") == "openvswitch" and not others and not native:
         run("ovs-dpctl", "del-dp", "ovs-system")
     for bridge in ours:
         give_back(bridge["external_ids"])
@@ -191,7 +192,7 @@ def main() -> None:
     leave_firewalls()
     for folder in ("ovn", "run-ovn", "run-central", "log-ovn") if shared else (*INSIDE, "log-ovn", "log-openvswitch"):
         remove_files(folder)
-    for folder in ("ovn/ic", *(f"run-openvswitch/{name}" for name in ("pinger", "pod-ports", "pod-networks"))):
+    for folder in ("ovn/ic", *(f"run-openvswitch/{name}" for name in ("pinger", "pod-ports", "pod-networks", "turns"))):
         remove_files(folder)
     print("clean", flush=True)
 

@@ -1,42 +1,68 @@
 # shellcheck shell=bash disable=SC2034
-# Sourced by start-db.sh and start-ovs.sh: each daemon has a keeper of its own, so that one that ends is started again alone
+# Sourced by the start scripts: each daemon has a keeper of its own, so that one that ends is started again alone
 # and the others stay. For a daemon NAME the sourcing script defines
-#   prepare_NAME   before each start; a failure is tried again a second later
+#   prepare_NAME   before each start; a failure is tried again later
 #   run_NAME       execs the daemon in the foreground
 #   started_NAME   after each start, in the background (optional)
 #   stop_NAME PID  the orderly end
+# and optionally `crashed NAME`, for a daemon that has ended by itself.
 
-log() { printf '%s|%s|%s\n' "$(date -u +%Y-%m-%dT%H:%M:%SZ)" "${0##*/}" "$*" >&2; }
+log() { TZ=UTC printf '%(%Y-%m-%dT%H:%M:%SZ)T|%s|%s\n' -1 "${0##*/}" "$*" >&2; }
 defined() { declare -F "$1" >/dev/null; }
-pause() { # a sleep that a trap can cut short
-  sleep "$1" &
-  wait $! || true
+
+interruptible() { # interruptible COMMAND…: false at once if a trap sets `stopping`
+  "$@" &
+  local job=$!
+  [ -z "${stopping:-}" ] && wait $job && return
+  kill -TERM $job 2>/dev/null
+  return 1
+}
+outlast() { while kill -0 "$1" 2>/dev/null; do wait "$1"; done; } # outlast PID: a trap interrupts wait
+nap() { # sleep, without another process each time
+  [ -n "${SILENT:-}" ] || exec {SILENT}<> <(:)
+  read -r -t "$1" -u "$SILENT" || true
+}
+pause() { interruptible nap "$1" || true; }
+
+EVENTS=$PWD/events.py
+await() { # await "SOURCE…" CONDITION…: tests it whenever a source of events.py has changed; false if a process among them has ended
+  "${@:2}" || interruptible test_at_events "$@"
+}
+test_at_events() {
+  # shellcheck disable=SC2086
+  while read -r; do
+    while read -r -t 0 && read -r; do :; done # one test for all that has happened
+    "${@:2}" </dev/null && return
+  done < <(exec "$EVENTS" watch $1)
+  return 1
 }
 
-keep() { # keep NAME: blocks until TERM
-  local name=$1 child="" stopping="" began status
-  trap 'stopping=1; [ -z "$child" ] || "stop_$name" "$child"' TERM
+keep() { # keep NAME: blocks until TERM, which ends the daemon. After USR1 it only waits until somebody else has ended it
+  local name=$1 child="" stopping="" began status failures=0
+  trap 'stopping=end; [ -z "$child" ] || "stop_$name" "$child"' TERM
+  trap 'stopping=leave' USR1
   while [ -z "$stopping" ]; do
     if defined "prepare_$name" && ! "prepare_$name"; then
-      [ -n "$stopping" ] || pause 1
+      pause $((++failures < 30 ? 1 : 5))
       continue
     fi
-    began=$SECONDS
+    began=$SECONDS failures=0
     (
       trap - TERM
       "run_$name"
     ) &
     child=$!
-    [ -z "$stopping" ] || "stop_$name" "$child" # TERM came before its number was known
+    [ "$stopping" != end ] || "stop_$name" "$child" # TERM came before its number was known
     if defined "started_$name"; then "started_$name" "$child" & fi
     status=0
     wait "$child" || status=$?
-    while kill -0 "$child" 2>/dev/null; do wait "$child" || status=$?; done # a trap interrupts wait
+    outlast "$child"
     child=""
     [ -z "$stopping" ] || break
-    log "$name ended with status $status after $((SECONDS - began)) s; starting it again"
     LIVED=$((SECONDS - began))
-    if ((LIVED < 2)); then pause 1; else pause 0.05; fi
+    log "$name ended with status $status after $LIVED s; starting it again"
+    ! defined crashed || crashed "$name"
+    ((LIVED >= 2)) || pause 1
   done
 }
 
@@ -59,6 +85,6 @@ error) LOG_LEVEL=err ;;
 *) LOG_LEVEL=info ;;
 esac
 LOGGING=("-vconsole:$LOG_LEVEL" -vsyslog:off "-vPATTERN:console:%D{%Y-%m-%dT%H:%M:%SZ}|%A|%c|%p|%m")
-log_to() { # log_to FILE: what this daemon logs goes there, too, if the pod has LOG_FILES; logs.sh keeps them small
+log_to() { # log_to FILE: what this daemon logs goes there, too, if the pod has LOG_FILES; probes.py keeps them small
   [ -z "${LOG_FILES:-}" ] || LOGGING+=("--log-file=/var/log/$1.log" "-vfile:$LOG_LEVEL")
 }

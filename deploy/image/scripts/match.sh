@@ -22,14 +22,14 @@ own_version() { # ovn-controller does not tell what it compares; northd of the s
 }
 match_northd() { vsctl set Open_vSwitch . external_ids:ovn-match-northd-version="$1"; }
 match_when_equal() { # match_when_equal PID: returns when northd has this image's version, or when ovn-controller, which is PID, has ended
-  local own
+  local own delay=1
   until own=$(own_version) && [ -n "$own" ]; do # a busy node may take longer than own_version waits
     kill -0 "$1" 2>/dev/null || return 0
     sleep 2
   done
   until ovn-sbctl "${TLS[@]}" --no-leader-only --db="$(southbound)" wait-until SB_Global . options:northd_internal_version="$own" 2>/dev/null; do
     kill -0 "$1" 2>/dev/null || return 0
-    sleep 2
+    sleep $((delay < 30 ? (delay *= 2) : delay)) # the database cannot be reached
   done
-  match_northd true
+  ! kill -0 "$1" 2>/dev/null || match_northd true # else the switch may be another Pod's by now
 }

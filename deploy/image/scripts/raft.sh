@@ -65,14 +65,17 @@ waits() { # waits nb|sb ADDRESS: that member is there, and waits for a cluster t
 
 index_in() { [[ $1 =~ \"index\":([0-9]+) ]] && echo "${BASH_REMATCH[1]}" || echo 0; } # index_in ROW: how far that member's log is applied
 catch_up() { # catch_up nb|sb PID: returns when this member has what the others had just now; false if its server, which is PID, ended
-  local address index wanted=0
+  local address index name wanted=0
   for address in $(others); do
     index=$(index_in "$(database_of "$1" "$address")")
     ((index <= wanted)) || wanted=$index
   done
-  until ((wanted <= $(index_in "$(database_of "$1" "$ME")"))); do
+  ((wanted > 0)) || return 0
+  name=$(schema_of "$1")
+  local reached="\"where\":[[\"name\",\"==\",\"$name\"],[\"index\",\">=\",$wanted]],\"columns\":[\"name\"],\"until\":\"==\",\"rows\":[{\"name\":\"$name\"}]"
+  until [ "$(ovsdb-client transact "unix:$RUN_DIR/ovn$1_db.sock" "[\"_Server\",{\"op\":\"wait\",\"table\":\"Database\",$reached}]" 2>/dev/null)" = '[{}]' ]; do
     kill -0 "$2" 2>/dev/null || return 1
-    sleep 0.2
+    nap 1
   done
 }
 

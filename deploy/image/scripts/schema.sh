@@ -13,7 +13,7 @@ convert_file() { # convert_file nb|sb FILE
   [ "$(ovsdb-tool needs-conversion "$2" "$schema")" = yes ] || return 0
   from=$(ovsdb-tool db-version "$2") to=$(ovsdb-tool schema-version "$schema")
   name_backup "$2"
-  if ! said=$(cp -p "$2" "$ASIDE" 2>&1); then
+  if ! said=$(cp --preserve=mode,timestamps "$2" "$ASIDE" 2>&1); then
     rm -f "$ASIDE"
     log "$2 keeps its schema $from, although this image has $to: there is no room for a backup: $said"
     return 0

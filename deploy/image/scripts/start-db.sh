@@ -5,7 +5,7 @@
 # NODE_IPS   addresses of all members, comma separated; more than one makes a Raft cluster
 # POD_IP     this member's address among them; POD_IPS: every address to listen on
 # ENABLE_SSL, ENABLE_BIND_LOCAL_IP (true), NB_PROBE_INTERVAL, SB_PROBE_INTERVAL (ms), OVN_NORTHD_PROBE_INTERVAL (ms),
-# OVN_NORTHD_N_THREADS, ELECTION_TIMER (ms)
+# OVN_NORTHD_N_THREADS, ELECTION_TIMER (ms), PROBE_PORT
 set -uo pipefail
 umask 007 # kube-ovn-monitor speaks to the sockets, and has no more of root than the group
 cd "$(dirname "$0")" || exit 1
@@ -69,7 +69,7 @@ prepare_sb() { fresh sb && prepare_db sb && local_config sb 6642 "${SB_PROBE_INT
 run_nb() { log_to ovn/ovsdb-server-nb && server nb; }
 run_sb() { log_to ovn/ovsdb-server-sb && server sb; }
 started_nb() { settle nb "$1" && convert_cluster nb && settled nb && nb_options; }
-started_sb() { settle sb "$1" && convert_cluster sb && settled sb && until ovn-sbctl --no-leader-only -t 5 --db="unix:$RUN_DIR/ovnsb_db.sock" init; do sleep 1; done; }
+started_sb() { settle sb "$1" && convert_cluster sb && settled sb && until ovn-sbctl --no-leader-only -t 60 --db="unix:$RUN_DIR/ovnsb_db.sock" init; do sleep 1; done; }
 stop_nb() { orderly ovnnb_db.ctl "$1"; }
 stop_sb() { orderly ovnsb_db.ctl "$1"; }
 
@@ -78,15 +78,17 @@ stop_sb() { orderly ovnsb_db.ctl "$1"; }
 add_probe() {
   local file=$DB_DIR/ovn$1_probe.db
   [ -s "$file" ] || ovsdb-tool create "$file" <(echo '{"name":"Probe","version":"1.0.0","tables":{"Probe":{"columns":{"written":{"type":"integer"}},"isRoot":true}}}')
-  ovs-appctl -T 5 -t "$RUN_DIR/ovn$1_db.ctl" ovsdb-server/add-db "$file" >/dev/null || rm -f "$file" # damaged: the next start makes another
+  ovs-appctl -t "$RUN_DIR/ovn$1_db.ctl" ovsdb-server/add-db "$file" >/dev/null || rm -f "$file" # damaged: the next start makes another
+}
+ask_when_there() { # ask_when_there DAEMON PID COMMAND…: false if it ended instead
+  until await "$RUN_DIR $2" test -S "$RUN_DIR/$1.ctl" && ovs-appctl -t "$RUN_DIR/$1.ctl" "${@:3}" >/dev/null 2>&1; do
+    kill -0 "$2" 2>/dev/null || return 1
+    nap 1
+  done
 }
 settled() { touch "$RUN_DIR/ovn$1_db.caught-up"; } # readiness asks for it: the next member may be taken down
 settle() { # settle nb|sb PID: once it serves, trim memory on compaction, catch up, forget what this member was before
-  until [ -S "$RUN_DIR/ovn$1_db.ctl" ]; do
-    kill -0 "$2" 2>/dev/null || return 1
-    sleep 0.02
-  done
-  ovs-appctl -T 5 -t "$RUN_DIR/ovn$1_db.ctl" ovsdb-server/memory-trim-on-compaction on
+  ask_when_there "ovn$1_db" "$2" ovsdb-server/memory-trim-on-compaction on || return 1
   add_probe "$1"
   while :; do
     # From one member to several: that one alone has the database, and only its restart makes a cluster. So it is the next to be replaced.
@@ -99,17 +101,14 @@ settle() { # settle nb|sb PID: once it serves, trim memory on compaction, catch 
   forget_former_self "$1"
 }
 nb_options() { # any member may write: a follower passes it on; writing what is there already changes nothing
-  local nb=(ovn-nbctl --no-leader-only -t 5 --db="unix:$RUN_DIR/ovnnb_db.sock")
+  local nb=(ovn-nbctl --no-leader-only -t 60 --db="unix:$RUN_DIR/ovnnb_db.sock")
   until "${nb[@]}" init && "${nb[@]}" set NB_Global . options:use_logical_dp_groups=true \
     options:northd_probe_interval="${OVN_NORTHD_PROBE_INTERVAL:-5000}" \
     options:bfd-min-rx=400 options:bfd-mult=4; do sleep 1; done # ms, packets: a gateway that is silent for longer is dead. A switch restarts in 1.1 s
 }
 
 prepare_northd() { # at the start of the pod: northd would wait out a back-off of a second
-  until [ -S "$RUN_DIR/ovnnb_db.sock" ] && [ -S "$RUN_DIR/ovnsb_db.sock" ]; do
-    [ -z "$stopping" ] || return 1
-    pause 0.02
-  done
+  await "$RUN_DIR" test -S "$RUN_DIR/ovnnb_db.sock" -a -S "$RUN_DIR/ovnsb_db.sock"
 }
 run_northd() {
   local nb sb paused=()
@@ -119,11 +118,11 @@ run_northd() {
     --ovnnb-db="$nb" --ovnsb-db="$sb" --n-threads="${OVN_NORTHD_N_THREADS:-1}"
 }
 slow_down() { # slow_down PID FILE: a paused northd of OVN 25.03 takes a whole CPU. While FILE is there it gets a tenth, enough to answer probes
-  sleep 1
+  nap 1
   while [ -e "$2" ] && kill -STOP "$1" 2>/dev/null; do
-    sleep 0.9
+    nap 0.9
     kill -CONT "$1" 2>/dev/null
-    sleep 0.1
+    nap 0.1
   done
 }
 started_northd() {
@@ -133,10 +132,7 @@ started_northd() {
   slow_down "$1" "$waiting" &
   await_conversion nb "$1" && await_conversion sb "$1"
   rm -f "$waiting"
-  until ovs-appctl -T 5 -t "$RUN_DIR/ovn-northd.ctl" resume >/dev/null 2>&1; do
-    kill -0 "$1" 2>/dev/null || return 0
-    sleep 0.05
-  done
+  ask_when_there ovn-northd "$1" resume
 }
 stop_northd() { ovs-appctl -T 3 -t "$RUN_DIR/ovn-northd.ctl" exit >/dev/null 2>&1 || kill -TERM "$1" 2>/dev/null; }
 run_central() {
@@ -145,11 +141,14 @@ run_central() {
   exec ovnloom central --nb "unix:$RUN_DIR/ovnnb_db.sock" --sb "unix:$RUN_DIR/ovnsb_db.sock" --northd "$RUN_DIR/ovn-northd.ctl" "${roles[@]}"
 }
 stop_central() { kill -TERM "$1" 2>/dev/null; }
+run_probes() { RUN_DIR=$RUN_DIR exec ./probes.py central serve "$PROBE_PORT"; }
+stop_probes() { kill -TERM "$1" 2>/dev/null; }
 
 find "$RUN_DIR" -mindepth 1 -delete # the folder is the node's: the pod before this one may have had other daemons
 declare -A keeper=()
 daemons=(nb sb northd)
 [ "$PROTOCOL" = tcp ] || daemons+=(nodes)
+[ -z "${PROBE_PORT:-}" ] || daemons+=(probes)
 if [ -n "${POD_NAME:-}" ]; then # outside Kubernetes there is nothing to label, and nobody who asks
   daemons+=(central)
   [ "$PROTOCOL" = tcp ] || daemons+=(signer)
@@ -160,7 +159,7 @@ for name in "${daemons[@]}"; do
 done
 stop() {
   trap '' TERM INT
-  for name in signer central nodes northd sb nb; do # readers before what they read
+  for name in probes signer central nodes northd sb nb; do # readers before what they read
     [ -n "${keeper[$name]:-}" ] || continue
     kill -TERM "${keeper[$name]}" 2>/dev/null
     wait "${keeper[$name]}"

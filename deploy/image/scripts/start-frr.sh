@@ -33,6 +33,10 @@ if [ "$1" != daemons ]; then
   ip link show vrf-vpn &>/dev/null || ip link add vrf-vpn type vrf table 200
   ip link show br-vpn &>/dev/null || ip link add br-vpn type bridge
   ip link show vxlan-vpn &>/dev/null || ip link add vxlan-vpn type vxlan id "$1" local "$address4" dstport 4789 nolearning
+  # Without a last route, what the EVPN has no route for would fall through to the main table, and leave by net1 outside the tunnel.
+  # FRR reads the metric as distance 255, so every route that it learns wins.
+  ip -4 route replace unreachable default table 200 metric 4278198272
+  [ ! -e /proc/net/if_inet6 ] || ip -6 route replace unreachable default table 200 metric 4278198272
   ip link set vrf-vpn up
   ip link set br-vpn master vrf-vpn up
   ip link set vxlan-vpn master br-vpn up
@@ -45,9 +49,10 @@ as_root=(--user root --group frrvty)
 /usr/lib/frr/mgmtd "${options[@]}" "${as_root[@]}" &
 /usr/lib/frr/zebra "${options[@]}" "${as_root[@]}" &
 /usr/lib/frr/bgpd "${options[@]}" "${only_connects[@]}" --config_file /dev/null &
-for daemon in mgmtd zebra bgpd; do
-  timeout 60 sh -c "until [ -e $state/$daemon.vty ]; do sleep 0.1; done"
-done
+listen() { [ -e $state/mgmtd.vty ] && [ -e $state/zebra.vty ] && [ -e $state/bgpd.vty ]; }
+daemons=$(jobs -p)
+# shellcheck disable=SC2086
+until listen; do read -r || exit 1; done < <(exec "$(dirname "$0")/events.py" watch $state $daemons)
 vtysh --config_dir $state --inputfile $state/frr.conf
 wait -n
 exit 1

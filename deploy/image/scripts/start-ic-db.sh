@@ -4,7 +4,7 @@
 # NODE_IPS   addresses of all members, comma separated; more than one makes a Raft cluster
 # POD_IP     this member's address among them; POD_IPS: every address to listen on
 # TS_NUM     how many transit switches there are
-# ENABLE_SSL, ELECTION_TIMER (ms), IC_NB_PORT (6645), IC_SB_PORT (6646)
+# ENABLE_SSL, ELECTION_TIMER (ms), IC_NB_PORT (6645), IC_SB_PORT (6646), PROBE_PORT
 # shellcheck disable=SC2317,SC2329  # keeper.sh and raft.sh call the functions
 set -uo pipefail
 umask 077
@@ -22,16 +22,9 @@ schema_file() { echo "$SCHEMA_DIR/ovn${1//_/-}.ovsschema"; }
 client_port() { if [ "$1" = _ic_nb ]; then echo "${IC_NB_PORT:-6645}"; else echo "${IC_SB_PORT:-6646}"; fi; }
 raft_port() { echo $(($(client_port "$1") + 2)); }
 socket_of() { echo "unix:$RUN_DIR/ovn$1_db.sock"; }
-connected() { ovsdb-client -t "$2" wait "$(socket_of "$1")" "$(schema_of "$1")" connected >/dev/null 2>&1; } # connected DATABASE SECONDS
+connected() { ovsdb-client -t 10 wait "$(socket_of "$1")" "$(schema_of "$1")" connected >/dev/null 2>&1; }
 
-if [ "${1:-}" = ready ]; then
-  for database in _ic_nb _ic_sb; do
-    [ -e "$RUN_DIR/ovn${database}_db.caught-up" ] && connected $database 3 && continue
-    echo "$(schema_of $database) is not served yet, or its members have no leader"
-    exit 1
-  done
-  exit 0
-fi
+[ "${1:-}" != ready ] || exec ./probes.py interconnect ready
 if [ "$PROTOCOL" = ssl ]; then
   for file in ca.crt tls.crt tls.key; do
     [ -r "$TLS_DIR/$file" ] && continue
@@ -54,9 +47,8 @@ prepare() { # prepare DATABASE READ_ONLY
 }
 serve() { exec ovsdb-server "${LOGGING[@]}" "${TLS[@]}" --unixctl="$RUN_DIR/ovn$1_db.ctl" --config-file="$RUN_DIR/ovn$1_db.json"; }
 settle() { # settle DATABASE PID: false if its server ended
-  until [ -S "$RUN_DIR/ovn$1_db.sock" ] && connected "$1" 10; do
+  until await "$RUN_DIR $2" test -S "$RUN_DIR/ovn$1_db.sock" && connected "$1"; do
     kill -0 "$2" 2>/dev/null || return 1
-    sleep 0.05
   done
   catch_up "$1" "$2" && forget_former_self "$1" && convert_cluster "$1"
 }
@@ -90,9 +82,11 @@ started_nb() {
 started_sb() { settle _ic_sb "$1" && touch "$RUN_DIR/ovn_ic_sb_db.caught-up"; }
 stop_nb() { orderly _ic_nb "$1"; }
 stop_sb() { orderly _ic_sb "$1"; }
+run_probes() { exec ./probes.py interconnect serve "$PROBE_PORT"; }
+stop_probes() { kill -TERM "$1" 2>/dev/null; }
 
 keepers=()
-for name in nb sb; do
+for name in nb sb ${PROBE_PORT:+probes}; do
   keep "$name" &
   keepers+=($!)
 done

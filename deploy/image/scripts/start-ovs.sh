@@ -5,98 +5,87 @@
 # DATAPATH_TYPE  system: the kernel's module; netdev: userspace. Then br-phy takes over the tunnel NIC and its addresses, because
 #                the userspace datapath sends its tunnels only by a bridge of its own.
 # IFACE          the NIC of the tunnels, a name or regular expressions, comma separated; empty: the node's own address is used
-# TUNNEL_TYPE, OVN_REMOTE_PROBE_INTERVAL (ms), OVN_REMOTE_OPENFLOW_INTERVAL (s)
+# TUNNEL_TYPE, OVN_REMOTE_PROBE_INTERVAL (ms), OVN_REMOTE_OPENFLOW_INTERVAL (s), DISABLE_MODULES_MANAGEMENT, PROBE_PORT
+# POD_UID, POD_GENERATION  which Pod this is, and of which template of its DaemonSet
+# SUCCESSOR_TIMEOUT (s)    how long the switch runs on after SIGTERM, for the next Pod to take over
+# HANDOVER_TIMEOUT (s)     how long a new Pod has to become ready, before the old one gets the switch back
+# shellcheck disable=SC2317,SC2329  # keeper.sh calls the functions
+[ "${1:-}" = --hands-over ] || exec bash "$0" --hands-over # so that other Pods see it (handover.sh)
 set -uo pipefail
 cd "$(dirname "$0")" || exit 1
 : "${NODE_NAME:?NODE_NAME must name the node}" "${NODE_IPS:?NODE_IPS must name the members of ovn-central}"
 DATAPATH_TYPE=${DATAPATH_TYPE:-system} IFACE=${IFACE:-}
-R=/run/openvswitch C=/etc/openvswitch
+R=/run/openvswitch C=/etc/openvswitch SCHEMA=/usr/share/openvswitch/vswitch.ovsschema
+mkdir -p $R $C /run/ovn
 . ./keeper.sh
+. ./handover.sh
 . ./tunnel.sh
 . ./match.sh
 . ./certificate.sh
+. ./switch.sh
 
-case $DATAPATH_TYPE in
-netdev) ;;
-system)
-  modprobe -a openvswitch geneve vxlan 2>/dev/null || true
-  [ -e /sys/module/openvswitch ] || {
-    log "this kernel has no openvswitch module: load it, or install with networking.DATAPATH_TYPE=netdev and networking.IFACE"
-    exit 1
+vsctl() { ovs-vsctl --no-wait "$@"; }
+
+check_node() { # before anything is taken from another Pod
+  local said="DISABLE_MODULES_MANAGEMENT is true, so it was not loaded" daemon pid
+  case $DATAPATH_TYPE in
+  netdev) ;;
+  system)
+    [ "${DISABLE_MODULES_MANAGEMENT:-}" = true ] || said=$(modprobe -a openvswitch geneve vxlan 2>&1)
+    genl ctrl get name ovs_datapath >/dev/null 2>&1 || { # loaded or built in
+      log "this kernel has no openvswitch module (${said//$'\n'/; }): load it, or install with networking.DATAPATH_TYPE=netdev and networking.IFACE"
+      return 1
+    }
+    ;;
+  *)
+    log "DATAPATH_TYPE is $DATAPATH_TYPE; valid are system, netdev"
+    return 1
+    ;;
+  esac
+  for daemon in ovsdb-server ovs-vswitchd ovn-controller; do
+    pid=$(running $daemon) && grep -qE '/(ovs|ovn|openvswitch)[^/]*[.]service$' "/proc/$pid/cgroup" || continue
+    log "$daemon runs as a service of this node, with the sockets that ovs-ovn needs: stop and disable that service"
+    return 1
+  done
+  SWITCH_VERSION=$(ovs-vswitchd --version) && ovn-controller --version >/dev/null && ovsdb-server --version >/dev/null || {
+    log "the programs of this image do not run on this node"
+    return 1
   }
-  ;;
-*)
-  log "DATAPATH_TYPE is $DATAPATH_TYPE; valid are system, netdev"
-  exit 1
-  ;;
-esac
-mkdir -p $R $C /run/ovn
-rm -f $R/*.mgmt $R/*.snoop $R/*.ctl /run/ovn/*.ctl
-SCHEMA=/usr/share/openvswitch/vswitch.ovsschema
-[ -s $C/conf.db ] || { rm -f $C/conf.db && ovsdb-tool create $C/conf.db $SCHEMA; } || exit 1
-# Kube-OVN, or an older image, may have made it. kube-ovn-cni reads columns that only this version has.
-[ "$(ovsdb-tool needs-conversion $C/conf.db $SCHEMA)" = no ] || ovsdb-tool convert $C/conf.db $SCHEMA || log "$C/conf.db keeps its older schema"
-# Of the node's name: with an empty disk it is the same chassis again. Another one could not have the tunnels' address, which the old one holds.
-# CLUSTER_NAME keeps it apart from a node of the same name in a joined cluster.
-[ -s $C/system-id.conf ] || python3 -c 'import sys, uuid; print(uuid.uuid5(uuid.NAMESPACE_URL, "ovnloom/chassis/" + sys.argv[1]))' "${CLUSTER_NAME:+$CLUSTER_NAME/}$NODE_NAME" >$C/system-id.conf
+  ! running ovsdb-server >/dev/null || find_tunnel
+}
 
-vsctl() { ovs-vsctl --no-wait -t 10 "$@"; }
-
-prepare_database() { rm -f $R/db.sock; }
+prepare_database() { freeze_former_pod && end_daemon ovsdb-server && rm -f $R/db.sock $R/ovsdb-server.*.ctl; }
 run_database() { log_to openvswitch/ovsdb-server && exec ovsdb-server "${LOGGING[@]}" --pidfile --overwrite-pidfile --remote=punix:$R/db.sock $C/conf.db; }
-stop_database() { ovs-appctl -T 2 -t ovsdb-server exit >/dev/null 2>&1 || kill -TERM "$1" 2>/dev/null; }
-
-# The bridges of physical networks have NICs of the node, often its only one. Addresses move there only while kube-ovn-cni runs, so after a
-# boot the NICs have them. The switch would cut the node off if it took such a NIC now: it forgets these bridges, and kube-ovn-cni makes them anew.
-give_nics_back() {
-  local bridge network kept=()
-  for bridge in $(vsctl --bare --columns=name find Bridge 'external_ids:ovnloom-network!=""'); do
-    network=$(vsctl get Bridge "$bridge" external_ids:ovnloom-network | tr -d '"')
-    if [ -e "$R/uplinks/$network.json" ] && [ -e "/sys/class/net/$bridge" ]; then
-      kept+=("$bridge")
-    else
-      log "$bridge goes until kube-ovn-cni makes it again: since the node has booted, its NIC serves the node"
-      vsctl del-br "$bridge"
-    fi
-  done
-  [ ! -d $R/uplinks ] || python3 -m ovnloom.agent.uplink.give_back $R/uplinks "${kept[@]}"
+started_database() {
+  await "$R $1" test -S $R/db.sock || return 0
+  [ -z "${LIVED:-}" ] || give_nics_back # while it was down, kube-ovn-cni may have given a NIC back without removing its bridge
+  await "$R $1" test ! -S $R/db.sock || return 0
+  nap 1 # a server that ends deletes its socket itself
+  kill -0 "$1" 2>/dev/null || return 0
+  if former_pod_that_runs >/dev/null; then kill -HUP $$; else kill -TERM "$1"; fi
 }
-
-# $R/flows has a file for each bridge that must not pass a packet without certain flows, such as those that keep clear tunnels off the wire.
-# With flow-restore-wait a new switch passes none.
-hold_packets() { ! compgen -G "$R/flows/*" >/dev/null || vsctl set Open_vSwitch . other_config:flow-restore-wait=true; }
-restore_flows() { # fails until the switch and its database have answered to everything
-  local held bridge
-  held=$(vsctl --if-exists get Open_vSwitch . other_config:flow-restore-wait) || return 1
-  [ -n "$held" ] || return 0
-  held=$(vsctl list-br) || return 1
-  for bridge in $held; do
-    [ -f "$R/flows/$bridge" ] || continue
-    [ -S "$R/$bridge.mgmt" ] && ovs-ofctl -O OpenFlow14 add-flows "$bridge" "$R/flows/$bridge" || return 1
-  done
-  vsctl remove Open_vSwitch . other_config flow-restore-wait
+stop_database() { ./events.py end "$1"; }
+make_database_file() {
+  [ -s $C/conf.db ] || { rm -f $C/conf.db && ovsdb-tool create $C/conf.db $SCHEMA; } || return 1
+  # Kube-OVN, or an older image, may have made it. kube-ovn-cni reads columns that only this version has.
+  [ "$(ovsdb-tool needs-conversion $C/conf.db $SCHEMA)" = no ] || ovsdb-tool convert $C/conf.db $SCHEMA || log "$C/conf.db keeps its older schema"
 }
-
-STARTED="" AGAIN=""
-prepare_switch() {
-  give_nics_back || true
-  rm -f $R/*.mgmt $R/*.snoop # stale sockets look as if the switch were there
-  AGAIN=$STARTED STARTED=1
-  match_northd false || true # it has no flows that could be kept; on a full disk nothing can be written, and the switch must start
-  hold_packets
+configure_database() {
+  local ends=$ENCAP_IP default_end=() held
+  [ "${TUNNEL_TYPE:-geneve}" != vxlan ] || log "TUNNEL_TYPE is vxlan: OVN then has room for 2047 ports in each Subnet, and pods beyond get no network; geneve has room for 32767"
+  if vsctl get Open_vSwitch . external_ids:ovn-encap-ip-default >/dev/null 2>&1; then # the agent has added addresses of further networks
+    held=$(vsctl get Open_vSwitch . external_ids:ovn-encap-ip | tr -d '"')
+    [[ $held != *,* ]] || ends+=,${held#*,}
+    default_end=(external_ids:ovn-encap-ip-default="\"$ENCAP_IP\"")
+  fi
+  vsctl set Open_vSwitch . ovs_version="$(sed -n '1s/.* //p' <<<"$SWITCH_VERSION")" db_version="$(ovsdb-tool db-version $C/conf.db)" \
+    external_ids:system-id="$(cat $C/system-id.conf)" external_ids:hostname="$NODE_NAME" \
+    external_ids:ovn-remote="\"$(southbound)\"" external_ids:ovn-encap-type="${TUNNEL_TYPE:-geneve}" external_ids:ovn-encap-ip="\"$ends\"" "${default_end[@]}" \
+    external_ids:ovn-bridge-datapath-type="$DATAPATH_TYPE" external_ids:ovn-remote-probe-interval="${OVN_REMOTE_PROBE_INTERVAL:-10000}" \
+    external_ids:ovn-openflow-probe-interval="${OVN_REMOTE_OPENFLOW_INTERVAL:-180}" external_ids:ovn-monitor-all=true &&
+    vsctl --may-exist add-br br-int -- set Bridge br-int datapath_type="$DATAPATH_TYPE" fail_mode=secure external_ids:vendor=kube-ovn &&
+    { [ -z "$TUNNEL_NIC" ] || make_br_phy; }
 }
-run_switch() { log_to openvswitch/ovs-vswitchd && exec ovs-vswitchd "${LOGGING[@]}" --pidfile --overwrite-pidfile unix:$R/db.sock; }
-started_switch() {
-  until restore_flows; do
-    kill -0 "$1" 2>/dev/null || return 1
-    sleep 0.05
-  done
-  [ -z "$TUNNEL_NIC" ] || take_addresses "$1"
-  [ -n "$AGAIN" ] || return 0
-  # A new switch has no flows. A fresh ovn-controller connects at once, the old one waits out a back-off of a second.
-  await "$1" $R/br-int.mgmt && kill -KILL "$(cat /run/ovn/ovn-controller.pid)" 2>/dev/null
-}
-stop_switch() { ovs-appctl -T 2 -t ovs-vswitchd exit >/dev/null 2>&1 || kill -TERM "$1" 2>/dev/null; }
 
 # Once its tunnels are alive, a gateway gets packets, and without the rules of kube-ovn-cni it loses them. So after the node has booted,
 # ovn-controller, which makes the tunnels, waits for these rules. Beside another CNI plugin there are none.
@@ -114,71 +103,144 @@ silence_tunnels() { # their BFD sessions are in the database, and would tell oth
 }
 
 prepare_controller() {
-  until [ -S $R/br-int.mgmt ] && certified; do
-    [ -z "$stopping" ] || return 1
-    pause 0.02
-  done
-  configured || log "ovn-controller starts when kube-ovn-cni has configured this node"
-  until configured; do
-    [ -z "$stopping" ] || return 1
-    pause 0.1
-  done
+  await "$C /run" certified && await $T test -e $RESTORED || return 1
+  configured || {
+    log "ovn-controller starts when kube-ovn-cni has configured this node"
+    await "nftables $C $R" configured && await $T test -e $RESTORED
+  } && rm -f /run/ovn/ovn-controller.*.ctl
 }
 started_controller() { match_when_equal "$1"; }
 run_controller() { log_to ovn/ovn-controller && exec ovn-controller "${LOGGING[@]}" "${TLS[@]}" --pidfile --overwrite-pidfile unix:$R/db.sock; }
-# The chassis and the flows stay: the next pod takes them over.
-stop_controller() { ovn-appctl -T 3 -t "/run/ovn/ovn-controller.$(cat /run/ovn/ovn-controller.pid).ctl" exit --restart >/dev/null 2>&1 || kill -TERM "$1" 2>/dev/null; }
+stop_controller() { ./events.py end "$1"; } # by a signal the chassis and the flows stay, for the next Pod
 
-await() { # await PID SOCKET: false if the process ended instead
-  until [ -S "$2" ]; do
-    kill -0 "$1" 2>/dev/null || return 1
-    sleep 0.02
-  done
+run_probes() { exec ./probes.py switch serve "$PROBE_PORT"; }
+stop_probes() { kill -TERM "$1" 2>/dev/null; }
+
+give_up() { # give_up REASON: a Pod that has never been ready ends, if another one can run the switch
+  [ ! -e "$STARTED" ] && { another_pod_waits || former_pod_waits; } || return 0
+  log "$1: the old Pod gets the switch back"
+  kill -USR2 $$
 }
+crashed() { give_up "$1 has ended before this Pod was ready"; }
+limit_handover() { nap "${HANDOVER_TIMEOUT:-300}" && give_up "not ready after ${HANDOVER_TIMEOUT:-300} s ($(./probes.py switch ready))"; }
 
 declare -A keeper=()
-renewing=""
+helpers=() probes="" handed_over=""
 start() {
   keep "$1" &
   keeper[$1]=$!
 }
-finish() { # finish STATUS: an orderly end, the database last
-  trap '' TERM INT
-  [ -z "$renewing" ] || kill -TERM "$renewing" 2>/dev/null
-  for name in controller switch database; do
-    [ -n "${keeper[$name]:-}" ] || continue
-    kill -TERM "${keeper[$name]}" 2>/dev/null
-    wait "${keeper[$name]}"
-  done
-  exit "$1"
+in_background() {
+  "$@" &
+  helpers+=($!)
 }
-trap 'finish 0' TERM INT
-start database
-until ovs-vsctl --no-wait -t 2 init 2>/dev/null; do sleep 0.05; done
-find_tunnel || finish 1
-switch_version=$(ovs-vswitchd --version) # its first line ends with it
-[ "${TUNNEL_TYPE:-geneve}" != vxlan ] || log "TUNNEL_TYPE is vxlan: OVN then has room for 2047 ports in each Subnet, and pods beyond get no network; geneve has room for 32767"
-choose_certificate
-ends=$ENCAP_IP default_end=()
-if vsctl get Open_vSwitch . external_ids:ovn-encap-ip-default >/dev/null 2>&1; then # the agent has added addresses of further networks
-  held=$(vsctl get Open_vSwitch . external_ids:ovn-encap-ip | tr -d '"')
-  [[ $held != *,* ]] || ends+=,${held#*,}
-  default_end=(external_ids:ovn-encap-ip-default="\"$ENCAP_IP\"")
+start_daemons() { # each replaces that of the Pod before, the switch last: until then it forwards
+  rm -f $RESTORED
+  in_background hear_request
+  freeze_former_pod && end_daemon ovn-controller && prepare_database && make_database_file || return 1
+  [ ! -e $R/handover ] || in_background limit_handover
+  # Of the node's name: with an empty disk it is the same chassis again. Another one could not have the tunnels' address, which the old one holds.
+  # CLUSTER_NAME keeps it apart from a node of the same name in a joined cluster.
+  [ -s $C/system-id.conf ] || python3 -c 'import sys, uuid; print(uuid.uuid5(uuid.NAMESPACE_URL, "ovnloom/chassis/" + sys.argv[1]))' "${CLUSTER_NAME:+$CLUSTER_NAME/}$NODE_NAME" >$C/system-id.conf
+  start database
+  until await $R test -S $R/db.sock && vsctl init 2>/dev/null; do
+    [ -z "$stopping" ] || return 0
+    pause 0.2
+  done
+  find_tunnel || return 1
+  choose_certificate
+  configure_database || return 1
+  configured || silence_tunnels
+  start switch
+  start controller
+  [ "$PROTOCOL" = tcp ] || in_background keep_certificate
+}
+stop_helpers() {
+  ((${#helpers[@]} == 0)) || kill -TERM "${helpers[@]}" 2>/dev/null
+  helpers=()
+}
+stop_keeper() {
+  [ -z "${keeper[$1]:-}" ] || { kill -TERM "${keeper[$1]}" 2>/dev/null && outlast "${keeper[$1]}"; }
+  unset "keeper[$1]"
+}
+stop_daemons() { # the database last
+  stop_helpers
+  stop_keeper controller
+  stop_keeper switch
+  restore_former_settings
+  stop_keeper database
+}
+hand_over() { # the daemons run on until the next owner ends them
+  stop_helpers
+  touch $R/handover
+  ((${#keeper[@]} == 0)) || kill -USR1 "${keeper[@]}" 2>/dev/null
+  left=("${keeper[@]}") keeper=()
+  [ -n "$status" ] || flock -s 7
+  flock -u 9
+}
+await_successor() { # after SIGTERM. The DaemonSet makes the next Pod as soon as this one is being deleted
+  [ -e "$STARTED" ] && ((${SUCCESSOR_TIMEOUT:-0} > 0)) && ./probes.py switch live >/dev/null || return 0
+  log "the switch runs on for at most $SUCCESSOR_TIMEOUT s, for another Pod to take over"
+  stopping=$asked
+  interruptible nap "$SUCCESSOR_TIMEOUT"
+}
+end_as_owner() {
+  [ -n "$asked" ] || [ "$status" != 0 ] || another_pod_waits || former_pod_waits || await_successor
+  if another_pod_waits; then
+    hand_over
+  elif former_pod_waits; then
+    stop_daemons
+    thaw_former_pod
+  else
+    stop_helpers
+    give_nics_back_for_good
+    stop_daemons
+    rm -f $R/handover
+  fi
+}
+finish() { # the container's end would kill daemons that the next owner has not replaced yet
+  local pid
+  flock -u 9 && flock -u 8 && flock -u 7
+  rm -f "$STARTED"
+  for pid in $(jobs -pr); do
+    [[ " ${left[*]} " != *" $pid "* ]] || timeout 60 ./events.py watch "$pid" >/dev/null
+  done
+  [ -z "$probes" ] || kill -TERM "$probes"
+  exit "$status"
+}
+
+check_node || exit 1
+status="" asked="" displaced="" stopping="" left=()
+trap 'status=${status:-0} stopping=1' TERM INT
+trap 'status=${status:-1} stopping=1' USR2
+trap 'asked=1 stopping=1' USR1
+trap 'displaced=1 stopping=1' HUP
+if [ -n "${PROBE_PORT:-}" ]; then
+  keep probes &
+  probes=$!
 fi
-vsctl set Open_vSwitch . ovs_version="$(sed -n '1s/.* //p' <<<"$switch_version")" db_version="$(ovsdb-tool db-version $C/conf.db)" \
-  external_ids:system-id="$(cat $C/system-id.conf)" external_ids:hostname="$NODE_NAME" \
-  external_ids:ovn-remote="\"$(southbound)\"" external_ids:ovn-encap-type="${TUNNEL_TYPE:-geneve}" external_ids:ovn-encap-ip="\"$ends\"" "${default_end[@]}" \
-  external_ids:ovn-bridge-datapath-type="$DATAPATH_TYPE" external_ids:ovn-remote-probe-interval="${OVN_REMOTE_PROBE_INTERVAL:-10000}" \
-  external_ids:ovn-openflow-probe-interval="${OVN_REMOTE_OPENFLOW_INTERVAL:-180}" external_ids:ovn-monitor-all=true || finish 1
-vsctl --may-exist add-br br-int -- set Bridge br-int datapath_type="$DATAPATH_TYPE" fail_mode=secure external_ids:vendor=kube-ovn || finish 1
-[ -z "$TUNNEL_NIC" ] || make_br_phy || finish 1
-configured || silence_tunnels
-start switch
-start controller
-if [ "$PROTOCOL" = ssl ]; then
-  keep_certificate &
-  renewing=$!
-fi
-wait -n "${keeper[@]}"
-log "a keeper ended, which must not happen; ending the container"
-finish 1
+while take_turn; do
+  start_daemons || status=${status:-1} stopping=1
+  [ -n "$stopping" ] || wait -n "${keeper[@]}"
+  if [ -z "$stopping" ]; then
+    log "a keeper ended, which must not happen; ending the container"
+    status=1
+  fi
+  if [ -n "$status" ]; then
+    end_as_owner
+    break
+  elif [ -n "$displaced" ]; then
+    log "a Pod that cannot take over has started: this one makes way"
+    stop_daemons
+    flock -u 9
+    [ -e "$STARTED" ] || status=1 # it is the older one: the next container takes over from it
+  else
+    log "handing over to the next Pod; this one stands by"
+    hand_over
+  fi
+  stopping=$status handed_over=1 asked=""
+  [ -z "$displaced" ] || ! former=$(former_pod_that_runs) || await "$former" false
+  displaced=""
+done
+status=${status:-1}
+finish

@@ -75,10 +75,8 @@ make_br_phy() {
 
 take_addresses() { # take_addresses PID: the addresses and routes of the NIC move to br-phy, each time the switch starts
   local address route words
-  until [ -e /sys/class/net/br-phy ] && [ -S $R/br-phy.mgmt ]; do # the switch has its final MAC: a change of it loses IPv6 addresses
-    kill -0 "$1" 2>/dev/null || return 1
-    sleep 0.02
-  done
+  # With the socket, the switch has given br-phy its final MAC: a change of it loses IPv6 addresses.
+  await "$R links $1" test -e /sys/class/net/br-phy -a -S $R/br-phy.mgmt || return 1
   ip address flush dev "$TUNNEL_NIC" scope global
   # The kernel still hears what the NIC receives, and would answer ARP for br-phy's addresses with the NIC's own MAC. A node that believes it
   # sends its tunnels' packets past the switch.

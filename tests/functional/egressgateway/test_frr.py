@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import shutil
 import subprocess
 import tempfile
 from collections.abc import Iterator
@@ -36,7 +37,8 @@ router bgp 65001
 ENTER = """
 root=$1 home=$2; shift 2
 mount -o bind,ro "$root" "$root"; mount --rbind /dev "$root/dev"; mount -t proc proc "$root/proc"
-mount --bind "$home/etc" "$root/mnt"; mount --bind "$home/state" "$root/run/frr"
+mount --bind "$home/etc" "$root/mnt"; mount -t tmpfs tmpfs "$root/run"; mkdir "$root/run/frr"
+mount --bind "$home/state" "$root/run/frr"
 exec chroot "$root" "$@"
 """
 
@@ -69,10 +71,11 @@ def running(space: str, home: Path, template: dict[str, Any], *arguments: str) -
         (home / folder).chmod(0o777)
     (home / "etc/frr.conf").write_text(template["metadata"]["annotations"][FRR_CONFIG])
     (home / "etc/start-frr.sh").write_text((CHECKOUT / "deploy/image/scripts/start-frr.sh").read_text().replace("/etc/gateway", "/mnt"))
+    shutil.copy(CHECKOUT / "deploy/image/scripts/events.py", home / "etc")
     rights = template["spec"]["securityContext"] | template["spec"]["containers"][0]["securityContext"]
     capabilities = ",".join(("-all", *(f"+{name.lower()}" for name in rights["capabilities"]["add"])))
     user = (f"--reuid={rights['runAsUser']}", f"--regid={rights['runAsGroup']}", "--clear-groups", f"--bounding-set={capabilities}")
-    inside = ["ip", "netns", "exec", space, "bash", "-euc", ENTER, "-", str(root("routers")), str(home), "setpriv", *user]
+    inside = ["ip", "netns", "exec", space, "bash", "-euc", ENTER, "-", str(root("product")), str(home), "setpriv", *user]
     # The first process stays root: one that changes its user is no longer killed with its parent.
     argv = ["unshare", "--pid", "--kill-child", "sh", "-c", '"$@"; exit', "-", *inside, "bash", "/mnt/start-frr.sh", *arguments]
     with subprocess.Popen(argv, stdin=subprocess.DEVNULL) as container:

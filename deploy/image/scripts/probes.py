@@ -1,0 +1,209 @@
+#!/usr/bin/python3 -SB
+"""Whether a Pod of ovs-ovn, ovn-central or ovn-ic-server is ready and live. It asks the daemons on their sockets and starts no program.
+
+    probes.py switch|central|interconnect ready|live    prints what is wrong and exits with 1
+    probes.py switch|central|interconnect serve PORT    answers the kubelet at http://127.0.0.1:PORT/ready and /live
+    probes.py switch started                            blocks until this very Pod runs the node's switch and is ready
+
+Each check for liveness also rotates the daemons' log files.
+"""
+
+from __future__ import annotations
+
+import json
+import os
+import signal
+import socket
+import sys
+import time
+from collections.abc import Callable, Mapping
+from contextlib import closing, suppress
+from pathlib import Path
+from threading import Thread
+
+from events import events
+from flows import MARKER_TABLE, Bridge
+
+OVS, OVN = "/run/openvswitch", os.environ.get("RUN_DIR", "/run/ovn")
+TIMEOUT = 10.0  # seconds that a daemon has for an answer
+MAX_LOG = 25 << 20  # bytes; one older file is kept
+MAX_HANDOVER = 600  # seconds
+STARTED_TIMEOUT = 50  # seconds, less than the startup probe's, so that its Event has a reason
+
+
+class Unhealthy(Exception):
+    """The text says what is wrong."""
+
+
+def call(path: str, method: str, *params: object) -> object:
+    """The result of a JSON-RPC request, or ``None`` if there is none."""
+    with suppress(OSError), socket.socket(socket.AF_UNIX) as server:
+        server.settimeout(TIMEOUT)
+        server.connect(path)
+        server.sendall(json.dumps({"id": 0, "method": method, "params": params}).encode())
+        received = b""
+        while more := server.recv(1 << 16):
+            received += more
+            with suppress(ValueError):  # not all of it yet
+                return json.loads(received).get("result")
+    return None
+
+
+def pid_of(folder: str, daemon: str) -> str:
+    with suppress(OSError):
+        return Path(folder, f"{daemon}.pid").read_text().strip()
+    return ""
+
+
+def control_of(folder: str, daemon: str) -> str:
+    return f"{folder}/{daemon}.{pid_of(folder, daemon)}.ctl"
+
+
+def require_answer(daemon: str, control: str) -> None:
+    if call(control, "version") is None:
+        raise Unhealthy(f"{daemon} does not answer")
+
+
+def rotate(controls: Mapping[str, str]) -> None:
+    """*controls*: the socket of its daemon for each log."""
+    for name, control in controls.items() if os.environ.get("LOG_FILES") else ():
+        with suppress(OSError):
+            if (file := Path(f"/var/log/{name}.log")).stat().st_size > MAX_LOG:
+                file.replace(f"{file}.1")
+                call(control, "vlog/reopen")
+
+
+def switch_live() -> None:
+    """ovs-vswitchd answers."""
+    require_answer("ovs-vswitchd", control_of(OVS, "ovs-vswitchd"))
+    logs = {f"openvswitch/{daemon}": control_of(OVS, daemon) for daemon in ("ovsdb-server", "ovs-vswitchd")}
+    rotate({**logs, "ovn/ovn-controller": control_of(OVN, "ovn-controller")})
+
+
+def switch_ready() -> None:
+    """ovn-controller answers, and has given this switch its flows. The southbound database is not asked: without it the flows go on.
+    But a switch that never got any does not become ready, so that an update ends at the first node where something is wrong."""
+    require_answer("ovs-vswitchd", control_of(OVS, "ovs-vswitchd"))
+    require_answer("ovn-controller", control_of(OVN, "ovn-controller"))
+    try:
+        with closing(Bridge(TIMEOUT)) as bridge:
+            waiting = bridge.flows(MARKER_TABLE)
+    except OSError:
+        raise Unhealthy("br-int does not answer") from None
+    if waiting:
+        raise Unhealthy("br-int has no flows from ovn-controller, which has not reached the southbound database since the switch started")
+
+
+def switch_started() -> None:
+    """Two Pods of a node share the port of the other probes, so only this one can tell them apart."""
+    marker = Path(OVS, "turns", f"started-{os.environ.get('POD_UID', '')}")
+
+    def too_late(*_: object) -> None:
+        switch_ready()
+        raise Unhealthy("another Pod of ovs-ovn runs this node's switch")
+
+    signal.signal(signal.SIGALRM, too_late)
+    signal.alarm(STARTED_TIMEOUT)
+    for _ in events([str(marker.parent)]):
+        if marker.exists():
+            return
+
+
+def in_handover() -> bool:
+    """The old Pod must stay Ready meanwhile. If it did not, its DaemonSet would delete it, whether or not the new one works."""
+    with suppress(OSError):
+        return time.time() - Path(OVS, "handover").stat().st_mtime < MAX_HANDOVER
+    return False
+
+
+def central_answers() -> None:
+    for daemon in ("ovnnb_db", "ovnsb_db", "ovn-northd", *(["nodes"] if Path(OVN, "nodes.json").exists() else [])):
+        require_answer(daemon, f"{OVN}/{daemon}.ctl")
+
+
+def central_live() -> None:
+    """The processes answer, whatever the state of the Raft cluster: a restart would not bring a lost majority back."""
+    central_answers()
+    daemons = {"ovsdb-server-nb": "ovnnb_db", "ovsdb-server-sb": "ovnsb_db", "ovsdb-server-nodes": "nodes", "ovn-northd": "ovn-northd"}
+    rotate({f"ovn/{log}": f"{OVN}/{daemon}.ctl" for log, daemon in daemons.items()})
+
+
+def require_served(daemon: str, database: str) -> None:
+    """It has once had what the other members had, and is connected to a leader."""
+    if not Path(OVN, f"{daemon}.caught-up").exists():
+        raise Unhealthy(f"{database} does not yet have what the other members have")
+    select = {"op": "select", "table": "Database", "where": [["name", "==", database]], "columns": ["connected"]}
+    if call(f"{OVN}/{daemon}.sock", "transact", "_Server", select) == [{"rows": [{"connected": True}]}]:
+        return
+    status = str(call(f"{OVN}/{daemon}.ctl", "cluster/status", database) or "").splitlines()
+    # A Raft leader that could not write its file has failed for good, and its clients wait for it. Started anew, it follows another one.
+    if "Status: failed" in status and (pid := pid_of(OVN, daemon)):
+        with suppress(ProcessLookupError):
+            os.kill(int(pid), signal.SIGKILL)
+    raise Unhealthy(f"{database} is not connected: {' '.join(line for line in status if line.startswith(('Status', 'Role', 'Leader')))}")
+
+
+def central_ready() -> None:
+    """A member is also ready while it waits for the restart of the only one that has the databases."""
+    central_answers()
+    for daemon, database in (("ovnnb_db", "OVN_Northbound"), ("ovnsb_db", "OVN_Southbound")):
+        if not Path(OVN, f"{daemon}.next").exists():
+            require_served(daemon, database)
+
+
+def interconnect_ready() -> None:
+    require_served("ovn_ic_nb_db", "OVN_IC_Northbound")
+    require_served("ovn_ic_sb_db", "OVN_IC_Southbound")
+
+
+CHECKS: Mapping[str, Mapping[str, Callable[[], None]]] = {
+    "switch": {"ready": switch_ready, "live": switch_live},
+    "central": {"ready": central_ready, "live": central_live},
+    "interconnect": {"ready": interconnect_ready},
+}
+
+
+def problem(check: Callable[[], None]) -> str:
+    try:
+        check()
+    except Unhealthy as error:
+        return str(error)
+    return ""
+
+
+def answer(client: socket.socket, part: str, logged: dict[str, str]) -> None:
+    """The kubelet's Event has only the status, so the log gets each new reason."""
+    with suppress(OSError), client:
+        client.settimeout(TIMEOUT)
+        name = client.recv(4096).partition(b" /")[2].partition(b" ")[0].decode(errors="replace")
+        if name not in CHECKS[part]:
+            client.sendall(b"HTTP/1.0 404 Not Found\r\n\r\n")
+            return
+        wrong = "" if part == "switch" and in_handover() else problem(CHECKS[part][name])
+        if wrong and wrong != logged.get(name):
+            print(f"{time.strftime('%Y-%m-%dT%H:%M:%SZ', time.gmtime())}|probes.py|not {name}: {wrong}", file=sys.stderr)
+        logged[name] = wrong
+        client.sendall(f"HTTP/1.0 {'503 Service Unavailable' if wrong else '200 OK'}\r\n\r\n{wrong or 'ok'}\n".encode())
+
+
+def serve(part: str, port: int) -> None:
+    """The old and the new Pod of ovs-ovn both listen. They ask the same daemons, so it does not matter which of them answers."""
+    try:
+        server = socket.create_server(("127.0.0.1", port), reuse_port=part == "switch")
+    except OSError as error:
+        sys.exit(f"the probes cannot be answered at 127.0.0.1:{port}: {os.strerror(error.errno or 0)}; free this port on the node")
+    logged: dict[str, str] = {}
+    while True:
+        Thread(target=answer, args=(server.accept()[0], part, logged), daemon=True).start()
+
+
+def main(part: str, what: str, port: str = "") -> None:
+    if what == "serve":
+        serve(part, int(port))
+    elif wrong := problem(switch_started if what == "started" else CHECKS[part].get(what, CHECKS[part]["ready"])):
+        print(wrong)
+        sys.exit(1)
+
+
+if __name__ == "__main__":
+    main(*sys.argv[1:])

@@ -1,0 +1,85 @@
+# shellcheck shell=bash
+# Sourced by start-ovs.sh: how ovs-vswitchd starts and ends without disturbing traffic.
+#
+# The kernel's datapath forwards known flows while no ovs-vswitchd runs. A new one would empty it, and drop everything until ovn-controller has
+# given it flows. So it starts with flow-restore-wait, and leaves the datapath alone until it has the flows of the one before, or new ones.
+RESTORED=$T/restored # exists when ovn-controller may connect to the switch that runs
+MAX_HOLD=20          # seconds that a switch without saved flows waits for ovn-controller's; meanwhile no bridge takes new connections
+WAIT_BEFORE_CLEAR=1000 # ms in which ovn-controller completes its flows, before it replaces those that work
+
+# The bridges of physical networks have NICs of the node, often its only one. Addresses move there only while kube-ovn-cni runs, so after a
+# boot the NICs have them. The switch would cut the node off if it took such a NIC now: it forgets these bridges, and kube-ovn-cni makes them anew.
+give_nics_back() {
+  local bridge network kept=()
+  for bridge in $(vsctl --bare --columns=name find Bridge 'external_ids:ovnloom-network!=""'); do
+    network=$(vsctl get Bridge "$bridge" external_ids:ovnloom-network | tr -d '"')
+    if [ -e "$R/uplinks/$network.json" ] && [ -e "/sys/class/net/$bridge" ]; then
+      kept+=("$bridge")
+    else
+      log "$bridge goes until kube-ovn-cni makes it again: its NIC serves the node"
+      vsctl del-br "$bridge"
+    fi
+  done
+  [ ! -d $R/uplinks ] || python3 -m ovnloom.agent.uplink.give_back $R/uplinks "${kept[@]}"
+}
+# No Pod follows for now, and kube-ovn-cni may be gone too. The node needs its NICs to hear of the next Pod and to pull its image.
+give_nics_back_for_good() { [ ! -d $R/uplinks ] || python3 -m ovnloom.agent.uplink.give_back --ending $R/uplinks; }
+
+# $R/flows has a file for each bridge that must not pass a packet without certain flows, such as those that keep clear tunnels off the wire.
+has_required_flows() { compgen -G "$R/flows/*" >/dev/null; }
+add_required_flows() { # fails until the switch and its database have answered to everything
+  local bridges bridge
+  has_required_flows || return 0
+  bridges=$(vsctl list-br) || return 1
+  for bridge in $bridges; do
+    [ ! -f "$R/flows/$bridge" ] || ovs-ofctl -O OpenFlow14 add-flows "$bridge" "$R/flows/$bridge" || return 1
+  done
+}
+kernel_has_flows() { [ "$DATAPATH_TYPE" = system ] && [[ $(ovs-dpctl show ovs-system 2>/dev/null) =~ flows:\ [1-9] ]]; }
+retry() { # retry PID COMMAND…: until it succeeds; false if PID has ended
+  until "${@:2}"; do
+    nap 1
+    kill -0 "$1" 2>/dev/null || return 1
+  done
+}
+restore_flows() { # sets `restored` to 0 if there were any; fails if the switch did not answer
+  ./flows.py restore "$1"
+  restored=$?
+  ((restored < 2))
+}
+
+prepare_switch() {
+  rm -f $RESTORED
+  give_nics_back || true
+  match_northd false || true # it must give this switch flows; on a full disk nothing can be written, and the switch must start
+  vsctl set Open_vSwitch . other_config:flow-restore-wait=true || ! has_required_flows || return 1
+  ! running ovs-vswitchd >/dev/null || ./flows.py save
+  [ -z "$stopping" ] && end_daemon ovs-vswitchd || return 1
+  rm -f $R/*.mgmt $R/*.snoop $R/ovs-vswitchd.*.ctl # stale sockets look as if the switch were there
+}
+run_switch() { log_to openvswitch/ovs-vswitchd && exec ovs-vswitchd "${LOGGING[@]}" --pidfile --overwrite-pidfile unix:$R/db.sock; }
+started_switch() {
+  local restored release=(remove Open_vSwitch . other_config flow-restore-wait)
+  local delay=(set Open_vSwitch . "external_ids:ovn-ofctrl-wait-before-clear=$WAIT_BEFORE_CLEAR")
+  retry "$1" restore_flows "$1" && retry "$1" add_required_flows || return 1
+  end_daemon ovn-controller # after a crash: a new one connects at once, and is sure to come after the marker of flows.py
+  if ((restored == 0)); then
+    release+=(-- "${delay[@]}")
+  elif kernel_has_flows; then
+    log "there are no saved flows: the kernel's stay until ovn-controller has written new ones, for at most $MAX_HOLD s"
+    vsctl "${delay[@]}"
+    touch $RESTORED
+    timeout $MAX_HOLD ./flows.py replaced
+  fi
+  kill -0 "$1" 2>/dev/null && retry "$1" vsctl "${release[@]}" || return 1
+  [ -z "$TUNNEL_NIC" ] || take_addresses "$1"
+  touch $RESTORED
+  retry "$1" ./flows.py replaced || return 1
+  vsctl remove Open_vSwitch . external_ids ovn-ofctrl-wait-before-clear
+  rm -f $R/handover $T/started-*
+  touch "$STARTED"
+}
+stop_switch() {
+  ./flows.py save
+  ./events.py end "$1"
+}

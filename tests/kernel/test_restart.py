@@ -1,0 +1,76 @@
+"""The switch of a node is replaced while its Pod pings every 10 ms and holds a TCP connection, on the kernel's datapath."""
+
+from __future__ import annotations
+
+import subprocess
+from collections.abc import Iterator
+
+import pytest
+
+from tests.packaging.box import wait_for
+from tests.packaging.conftest import product_root
+from tests.packaging.switches import SwitchNode, traffic, two_nodes
+
+pytestmark = pytest.mark.kernel
+
+ZONES = ("ovs-vsctl", "get", "Bridge", "br-int", "external_ids")
+
+
+@pytest.fixture(scope="module")
+def node(tmp_path_factory: pytest.TempPathFactory) -> Iterator[SwitchNode]:
+    subprocess.run(["modprobe", "-a", "openvswitch", "geneve"], check=True)
+    with two_nodes(product_root(), "system", tmp_path_factory.mktemp("logs")) as second:
+        yield second
+
+
+def test_a_handover_loses_nothing(node: SwitchNode) -> None:
+    old, zones = node.owner, node.box.run(*ZONES)
+    with traffic(node) as lost:
+        new = node.start()
+        new.wait_started()
+        old.end()
+    assert lost.pings == 0 and new.runs_all()
+    assert "ct-zone-pod2" in zones and node.box.run(*ZONES) == zones
+
+
+def test_an_end_and_a_later_start_lose_nothing(node: SwitchNode) -> None:
+    with traffic(node) as lost:
+        node.owner.end()
+        node.start().wait_started()
+    assert lost.pings == 0
+
+
+def test_a_killed_pod_loses_nothing(node: SwitchNode) -> None:
+    with traffic(node) as lost:
+        node.owner.kill()
+        node.start().wait_started()
+    assert lost.pings == 0 and "there are no saved flows" in node.owner.log.read_text()
+
+
+def test_a_crash_of_the_switch_loses_nothing(node: SwitchNode) -> None:
+    with traffic(node) as lost:
+        node.box.run("pkill", "-KILL", "-F", "/run/openvswitch/ovs-vswitchd.pid")
+        node.owner.wait_logged("switch ended with status 137")
+        wait_for(node.healthy)
+    assert lost.pings == 0
+
+
+@pytest.mark.on_demand
+@pytest.mark.parametrize("program", ["ovs-vswitchd", "ovn-controller"])
+def test_a_broken_image_loses_nothing(node: SwitchNode, program: str) -> None:
+    old = node.owner
+    with traffic(node) as lost:
+        assert node.start(PATH=node.image_with(program, "exit 1")).status() == 1
+        wait_for(lambda: old.runs_all() and node.healthy())
+    assert lost.pings == 0
+
+
+@pytest.mark.on_demand
+def test_the_upgrade_from_the_released_version_loses_nothing(node: SwitchNode) -> None:
+    node.owner.end()
+    released = node.start(released=True)
+    wait_for(lambda: released.runs_all() and node.healthy() and node.reaches_other_pod())
+    with traffic(node) as lost:
+        node.start().wait_started()
+        released.kill()
+    assert lost.pings == 0
