@@ -7,6 +7,7 @@ from dataclasses import dataclass
 
 from ovnloom.sandbox import build, cluster, install, product, teardown
 from ovnloom.sandbox.command import CommandFailed
+from ovnloom.sandbox.guest_disk import GuestDisk, build_disk
 from ovnloom.sandbox.plan import NAME, BadPlan, Options, Plan, load_plan
 from ovnloom.sandbox.progress import Board
 from ovnloom.sandbox.supply import Origin
@@ -20,19 +21,19 @@ class Node:
     ready: bool
     addresses: tuple[str, ...]
     version: str
-    container: bool
+    running: bool
 
 
 def nodes(plan: Plan) -> list[Node]:
     """Raises ``CommandFailed`` when the API server does not answer."""
-    running = set(teardown.our_containers(plan))
+    running = {node.name for node in teardown.running_nodes(plan)}
     listing = json.loads(cluster.kubectl(plan, "get", "nodes", "-o", "json", "--request-timeout=5s", timeout=10))
     found = []
     for item in listing["items"]:
         name, status = item["metadata"]["name"], item["status"]
         ready = any(entry["type"] == "Ready" and entry["status"] == "True" for entry in status["conditions"])
         addresses = tuple(entry["address"] for entry in status["addresses"] if entry["type"] == "InternalIP")
-        found.append(Node(name, ready, addresses, status["nodeInfo"]["kubeletVersion"], plan.space(name) in running))
+        found.append(Node(name, ready, addresses, status["nodeInfo"]["kubeletVersion"], name in running))
     return found
 
 
@@ -42,7 +43,7 @@ def healthy(plan: Plan, *, bare: bool) -> bool:
         present = nodes(plan)
     except CommandFailed:
         return False
-    return {node.name for node in present} == set(plan.nodes) and all(node.container and (bare or node.ready) for node in present)
+    return {node.name for node in present} == set(plan.nodes) and all(node.running and (bare or node.ready) for node in present)
 
 
 def up(plan: Plan, board: Board, *, install_packages: bool, bare: bool, origin: Origin = "packages") -> bool:
@@ -59,7 +60,9 @@ def up(plan: Plan, board: Board, *, install_packages: bool, bare: bool, origin: 
         left = teardown.down(plan)
         if left:
             raise CommandFailed(["down"], 1, f"the old bed does not go away: {left}")
-        build.build_all(plan, board, install=install_packages, with_product=not bare, origin=origin)
+        build.build_all(plan, board, install=install_packages, with_product=not bare or bool(plan.machines), origin=origin)
+        if plan.machines:
+            build_disk(GuestDisk(plan.cache, plan.options.kernel), board, install=install_packages)
         cluster.boot_bare(plan, board)
         facts = {"bare": "yes" if bare else "no"}
         plan.save(facts)
@@ -95,4 +98,6 @@ def refresh(plan: Plan, saved: Plan, facts: dict[str, str], board: Board, *, ins
 
 def describe(options: Options, bare: bool) -> str:
     more = (f", beside {options.beside}" if options.beside else "") + (", bare" if bare else "")
-    return f"{options.nodes} nodes, {options.masters} masters, stack {options.stack}, proxy {options.proxy}{more}"
+    machines = f" ({options.machines} machines, kernel {options.kernel})" if options.machines else ""
+    nodes = options.nodes + options.machines
+    return f"{nodes} nodes{machines}, {options.masters} masters, stack {options.stack}, proxy {options.proxy}{more}"

@@ -15,7 +15,7 @@ from typing import Literal
 from ovnloom.sandbox import bed, build, conformance, kernel_tests
 from ovnloom.sandbox.command import MORTAL
 from ovnloom.sandbox.paths import CHECKOUT
-from ovnloom.sandbox.plan import Plan, load_plan
+from ovnloom.sandbox.plan import Kernel, Plan, load_plan
 from ovnloom.sandbox.progress import Board
 from ovnloom.sandbox.settings import GOGC
 from ovnloom.sandbox.specs import CHOICES
@@ -179,13 +179,13 @@ def run_all(plan: Plan, board: Board, *, install: bool) -> dict[str, int]:
     return codes
 
 
-def run(plan: Plan, board: Board, kind: Kind, arguments: list[str], *, install: bool) -> int:
+def run(plan: Plan, board: Board, kind: Kind, arguments: list[str], *, install: bool, kernel: Kernel = "debian13") -> int:
     """Runs tests of *kind*; *arguments* go to pytest; all tests without any close with some of Kubernetes' own.
 
     Returns the exit code: pytest's, or 1 for a linter's complaint or a spec that failed.
     """
     if kind == "kernel":
-        return kernel_tests.run_tests(plan, board, arguments, install=install)
+        return kernel_tests.run_tests(plan, board, arguments, kernel=kernel, install=install)
     if kind == "all" and not arguments:
         with ThreadPoolExecutor(1) as pool:
             complaining = pool.submit(lint, plan, board, LOW_PRIORITY)

@@ -19,6 +19,7 @@ from ovnloom.sandbox import install as chart
 from ovnloom.sandbox import package as packages
 from ovnloom.sandbox import scale as bench_scale
 from ovnloom.sandbox.command import CommandFailed
+from ovnloom.sandbox.container import Machine
 from ovnloom.sandbox.download import NotPublished
 from ovnloom.sandbox.host import NotReady
 from ovnloom.sandbox.paths import default_cache
@@ -71,7 +72,9 @@ def words_after(verb: str) -> list[str]:
 
 @app.command()
 def up(
-    nodes: Annotated[int, typer.Option(help="Number of nodes.")] = 3,
+    nodes: Annotated[int | None, typer.Option(help="Number of nodes that are containers: 3, or 0 with --machines.")] = None,
+    machines: Annotated[int, typer.Option(help="Number of nodes that are QEMU guests with Debian's kernel and systemd.")] = 0,
+    kernel: KernelOption = "debian13",
     stack: Annotated[Stack, typer.Option(help="IP versions of nodes, pods and services.")] = "dual",
     proxy: Annotated[Proxy, typer.Option(help="Mode of kube-proxy.")] = "nftables",
     masters: Annotated[int, typer.Option(help="Number of nodes with OVN databases: 1, 3 or 5.")] = 1,
@@ -83,7 +86,8 @@ def up(
     from_source: FromSource = False,
 ) -> None:
     """Creates a cluster with the current code, or updates it. An unhealthy one is deleted and created anew."""
-    begun, plan = time.monotonic(), plan_of(name, Options(nodes, stack, proxy, masters, beside))
+    containers = nodes if nodes is not None else 0 if machines else 3
+    begun, plan = time.monotonic(), plan_of(name, Options(containers, stack, proxy, masters, beside, machines, kernel))
     board = Board()
     if bed.up(plan, board, install_packages=not no_install, bare=bare, origin=origin_of(download, from_source)):
         board.say(f"the bed {name!r} is up after {time.monotonic() - begun:.1f} s; try: ./loom kubectl get pods -A -o wide")
@@ -114,7 +118,7 @@ def status(name: Name = DEFAULT_NAME) -> None:
     print(f"bed {name!r}: {bed.describe(plan.options, facts.get('bare') == 'yes')}; KUBECONFIG {plan.kubeconfig}")
     for node in bed.nodes(plan):
         state = "Ready" if node.ready else "NotReady"
-        print(f"  {node.name}  {state if node.container else 'gone'}  {node.version}  {' '.join(node.addresses)}")
+        print(f"  {node.name}  {state if node.running else 'gone'}  {node.version}  {' '.join(node.addresses)}")
     for host, vlan in VLANS.items():
         own, gateway = (datacentre.addresses(plan, vlan, number).replace(",", " ") for number in (OUTSIDE, GATEWAY))
         print(f"  {host}  {f'VLAN {vlan}' if vlan else 'no VLAN'}  {own}  gateway {gateway}")
@@ -175,8 +179,7 @@ def exec_command(context: typer.Context, place: Annotated[str, typer.Argument(he
         print_help(context)
     plan, words = running(DEFAULT_NAME), words_after("exec")[1:] or ["sh"]
     if place in plan.nodes:
-        terminal = ["-t"] if sys.stdin.isatty() else []
-        argv = ["runc", "exec", *terminal, plan.space(place), *words]
+        argv = Machine(plan, place).argv(*words, terminal=sys.stdin.isatty())
     elif place in ("lan", "out"):
         argv = ["ip", "netns", "exec", plan.space(place), *words]
     elif place in PLACES:
@@ -234,9 +237,7 @@ def test(
     if kind not in checks.MARKS:
         raise BadPlan(f"no kind of test {kind!r}: {', '.join(checks.MARKS)}")
     words = [word for word in context.args if word != "--no-install"]
-    raise typer.Exit(
-        checks.run(plan_of(DEFAULT_NAME, Options(kernel=kernel)), Board(), kind, words, install=len(words) == len(context.args))
-    )
+    raise typer.Exit(checks.run(plan_of(DEFAULT_NAME), Board(), kind, words, install=len(words) == len(context.args), kernel=kernel))
 
 
 @app.command()
@@ -301,16 +302,22 @@ def scale(
 
 @app.command()
 def node(
-    verb: Annotated[Literal["destroy", "boot"], typer.Argument()],
+    verb: Annotated[Literal["destroy", "boot", "reboot"], typer.Argument()],
     place: Annotated[str, typer.Argument(help="node2, …")],
     name: Name = DEFAULT_NAME,
 ) -> None:
-    """Destroys a node with its disk, or boots it again with an empty one. The control plane stays."""
+    """Destroys a node with its disk, boots it again with an empty one, or reboots a machine. The control plane stays."""
     plan = running(name)
     if place not in plan.nodes:
         raise BadPlan(f"no node {place!r}: {', '.join(plan.nodes)}")
     if verb == "destroy":
         teardown.down_node(plan, place)
+    elif verb == "reboot":
+        if (guest := Machine(plan, place).guest) is None:
+            raise BadPlan(f"{place} is a container; only nodes of up --machines reboot")
+        guest.reboot()
+    elif Machine(plan, place).folder.exists():
+        raise BadPlan(f"{place} has a disk; to boot it with an empty one, first run: ./loom node destroy {place}")
     else:
         cluster.boot_node(plan, place)
 

@@ -2,16 +2,18 @@
 
 from __future__ import annotations
 
+import json
 import os
 import shutil
 from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
+from string import Template
 
-from ovnloom.sandbox import container, datacentre, network, pki, settings, store
+from ovnloom.sandbox import container, datacentre, machines, network, pki, settings, store
 from ovnloom.sandbox.command import CommandFailed, run, start, succeeds
 from ovnloom.sandbox.container import Machine
-from ovnloom.sandbox.paths import CHECKOUT
+from ovnloom.sandbox.paths import CHECKOUT, HERE
 from ovnloom.sandbox.plan import Plan
 from ovnloom.sandbox.progress import Board
 from ovnloom.sandbox.ready import until
@@ -56,10 +58,10 @@ def kubectl(plan: Plan, *arguments: str, stdin: str = "", timeout: float | None 
 
 
 def start_all(plan: Plan, programs: dict[str, Callable[[Plan], list[str]]]) -> None:
-    """In the namespace of node1: the API server must reach pod addresses (webhooks, `pods/proxy`, aggregated APIs)."""
+    """In the namespace of node1, if it has one: the API server must reach pod addresses (webhooks, `pods/proxy`, aggregated APIs)."""
     for name, command in programs.items():
         words = ["env", *settings.GO_DAEMON, *command(plan)]
-        start(["ip", "netns", "exec", plan.space("node1"), *words], plan.logs / f"{name}.log")
+        start(["ip", "netns", "exec", plan.space(plan.control_plane), *words], plan.logs / f"{name}.log")
 
 
 def boot_bare(plan: Plan, board: Board) -> None:
@@ -69,20 +71,23 @@ def boot_bare(plan: Plan, board: Board) -> None:
     with board.step("certificates, networks"):
         pki.make_pki(plan)
         network.make_lan(plan)
-        network.make_nics(plan, "node1")
-    with board.step("control plane and container runtimes"), ThreadPoolExecutor(4) as pool:
+        network.make_nics(plan, plan.control_plane)
+    with board.step("control plane and container runtimes"), ThreadPoolExecutor(4 + len(plan.machines)) as pool:
         (plan.folder / "etcd").mkdir(mode=0o700)
         (plan.folder / "audit.json").write_text(settings.audit_policy())
         start_all(plan, CONTROL_PLANE)
         surroundings = pool.submit(datacentre.make, plan)
         boots = [pool.submit(boot_machine, plan, node) for node in plan.nodes]
-        until(lambda: succeeds(kubectl_argv(plan, "get", "--raw", "/readyz"), timeout=5), "the API server", 90)
+        until(lambda: succeeds(kubectl_argv(plan, "get", "--raw", "/readyz"), timeout=5), "the API server", 90 * plan.slowness)
         start_all(plan, CONTROLLERS)
         for boot in boots:
             boot.result()
         surroundings.result()
         container.weigh(plan)
     with board.step(f"{len(plan.nodes)} nodes registered"):
+        if plan.mixed:
+            policy = Template((HERE / "manifests" / "containers.yaml").read_text())
+            kubectl(plan, "apply", "-f", "-", stdin=policy.substitute(nodes=json.dumps(plan.containers)))
         for node in plan.nodes:
             start_kubernetes(plan, node)
         wait_registered(plan, plan.nodes)
@@ -90,6 +95,8 @@ def boot_bare(plan: Plan, board: Board) -> None:
 
 def boot_machine(plan: Plan, node: str, runtime: str = settings.RUNTIME) -> Machine:
     """The machine with its container runtime: what a fresh server has before Kubernetes."""
+    if node in plan.machines:
+        return machines.boot(plan, node)
     machine = Machine(plan, node)
     if not Path(f"/run/netns/{plan.space(node)}").exists():
         network.make_nics(plan, node)
@@ -108,6 +115,9 @@ def start_containerd(machine: Machine) -> None:
 
 
 def start_kubernetes(plan: Plan, node: str) -> None:
+    if node in plan.machines:
+        machines.join(plan, node)
+        return
     machine = Machine(plan, node)
     for name in ("ca.crt", f"{node}.crt", f"{node}.key", f"{node}.kubeconfig", "proxy.kubeconfig"):
         shutil.copyfile(plan.pki / name, machine.root / "pki" / name)
@@ -125,7 +135,7 @@ def wait_registered(plan: Plan, nodes: list[str]) -> None:
             return False
         return {f"node/{node}" for node in nodes} <= set(names)
 
-    until(registered, "registration of the nodes", 180)
+    until(registered, "registration of the nodes", 180 * plan.slowness)
 
 
 def boot_node(plan: Plan, node: str) -> None:

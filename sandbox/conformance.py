@@ -13,7 +13,7 @@ from typing import Any
 
 from rich.table import Table
 
-from ovnloom.sandbox import build, dev, golang, images, store
+from ovnloom.sandbox import build, golang, images, store, teardown
 from ovnloom.sandbox.cluster import in_lan, kubectl, kubernetes_environment
 from ovnloom.sandbox.command import MORTAL, CommandFailed, merged_environment
 from ovnloom.sandbox.container import Machine
@@ -140,7 +140,7 @@ def bring_suite(plan: Plan, board: Board) -> None:
             memo.write_text(str(archives[0].parent))
 
     with ThreadPoolExecutor(4) as pool:
-        list(pool.map(give, dev.machines(plan)))
+        list(pool.map(give, teardown.running_nodes(plan)))
 
 
 def show(board: Board, specs: list[Spec]) -> None:

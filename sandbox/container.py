@@ -10,6 +10,7 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from ovnloom.sandbox.command import run
+from ovnloom.sandbox.guest import Guest
 from ovnloom.sandbox.plan import Plan
 from ovnloom.sandbox.roots import node_root
 from ovnloom.sandbox.settings import GO_DAEMON, RUNTIME
@@ -33,7 +34,7 @@ CAPABILITIES = (
 
 @dataclass(frozen=True, slots=True)
 class Machine:
-    """A container called *name* in *plan*; `seed` is the one that fills the shared store and has no network."""
+    """The node *name* of *plan*: a container, or a guest. `seed` is the container that fills the shared store and has no network."""
 
     plan: Plan
     name: str
@@ -49,6 +50,16 @@ class Machine:
     @property
     def container(self) -> str:
         return self.plan.space(self.name)
+
+    @property
+    def guest(self) -> Guest | None:
+        return Guest(self.name, self.folder, self.plan.space("lan")) if self.name in self.plan.machines else None
+
+    def argv(self, *words: str, terminal: bool = False) -> list[str]:
+        """The command line that runs *words* on the node."""
+        if self.guest:
+            return self.guest.argv(*words, terminal=terminal)
+        return ["runc", "exec", *(["-t"] if terminal else []), self.container, *words]
 
 
 def capabilities(status: str | None = None) -> list[str]:
@@ -157,12 +168,12 @@ def weigh(plan: Plan) -> None:
     """Each node counts as much as two busy processes of this machine. By itself the kernel would take the whole bed for one."""
     for group, file, process in ((Path("/sys/fs/cgroup/cpu"), "cpu.shares", 1024), (Path("/sys/fs/cgroup"), "cpu.weight", 100)):
         if (weight := group / plan.cgroup / file).exists():
-            weight.write_text(str(2 * len(plan.nodes) * process))
+            weight.write_text(str(2 * len(plan.containers) * process))
 
 
 def execute(machine: Machine, argv: list[str], *, check: bool = True, timeout: float | None = None) -> str:
     """Runs *argv* in the node, returns its output. Raises ``CommandFailed``."""
-    return run(["runc", "exec", machine.container, *argv], check=check, timeout=timeout)
+    return run(machine.argv(*argv), check=check, timeout=timeout)
 
 
 def launch(machine: Machine, argv: list[str], name: str) -> None:

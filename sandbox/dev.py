@@ -10,7 +10,6 @@ from pathlib import Path
 from ovnloom.sandbox import build, install, product, store, teardown
 from ovnloom.sandbox.cluster import kubectl
 from ovnloom.sandbox.command import CommandFailed
-from ovnloom.sandbox.container import Machine
 from ovnloom.sandbox.plan import Plan
 from ovnloom.sandbox.progress import Board
 from ovnloom.sandbox.ready import until
@@ -20,16 +19,10 @@ SELECTORS = ("app=kube-ovn-controller", "app=kube-ovn-cni", "ovnloom.io/plugin")
 NAMESPACE = "kube-system"
 
 
-def machines(plan: Plan) -> list[Machine]:
-    """Nodes that run. One that was destroyed gets the image when it boots."""
-    running = set(teardown.our_containers(plan))
-    return [Machine(plan, node) for node in plan.nodes if plan.space(node) in running]
-
-
 def import_image(plan: Plan) -> None:
-    """Into every node that has an older one."""
+    """Into every node that has an older one. One that was destroyed gets the image when it boots."""
     with ThreadPoolExecutor(4) as pool:
-        list(pool.map(store.load_newer, machines(plan)))
+        list(pool.map(store.load_newer, teardown.running_nodes(plan)))
 
 
 def replace_pods(plan: Plan) -> list[str]:
@@ -65,7 +58,7 @@ def stale(plan: Plan) -> bool:
     made = product.current(plan.cache)
     if made is None or unfinished(plan).exists():
         return True
-    memos = [machine.folder / store.PRODUCT for machine in machines(plan)]
+    memos = [machine.folder / store.PRODUCT for machine in teardown.running_nodes(plan)]
     return any(not memo.exists() or memo.read_text() != store.stamp(made) for memo in memos)
 
 

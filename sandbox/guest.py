@@ -18,8 +18,9 @@ from ovnloom.sandbox.ready import until
 
 QEMU = "qemu-system-x86_64"
 BOOT = 900.0  # seconds that a boot may take on a busy host without KVM
-# The emulator translates code again for each address at which it is mapped, and empties its TLB at each switch of processes.
-EMULATED = ("norandmaps", "mitigations=off", "preempt=none")
+# The emulator translates code again for each address at which it is mapped, and empties its TLB at each context switch.
+EMULATED = ("norandmaps", "mitigations=off", "preempt=none", "highres=off", "psi=0", "init_on_alloc=0", "tsc=reliable")
+PATIENT = tuple(f"systemd.default_{what}_sec={BOOT:.0f}" for what in ("device_timeout", "timeout_start"))
 SHARE = "trans=virtio,version=9p2000.L,msize=512000,ro"  # options of mount(8) for a folder of the host
 SSH = ("BatchMode=yes", "StrictHostKeyChecking=no", "UserKnownHostsFile=/dev/null", "LogLevel=ERROR", "KexAlgorithms=curve25519-sha256")
 
@@ -72,7 +73,7 @@ class Guest:
 
     def _qemu(self, hardware: Hardware) -> list[Word]:
         kvm = has_kvm()
-        options = ["console=ttyS0", "quiet", f"systemd.hostname={self.name}", *hardware.options, *(() if kvm else EMULATED)]
+        options = ["console=ttyS0", "quiet", f"systemd.hostname={self.name}", *PATIENT, *hardware.options, *(() if kvm else EMULATED)]
         words: list[Word] = [QEMU, *(("-accel", "kvm", "-cpu", "host") if kvm else ("-accel", "tcg,tb-size=1536", "-cpu", "Nehalem"))]
         words += ["-smp", str(hardware.cpus), "-m", str(hardware.megabytes), "-nodefaults", "-display", "none"]
         words += ["-kernel", self.image / "vmlinuz", "-initrd", self.image / "initrd", "-append", " ".join(options)]

@@ -37,7 +37,7 @@ def build_disk(disk: GuestDisk, board: Board, *, install: bool) -> None:
     """Installs QEMU and builds *disk*, unless they are there. Raises ``NotReady`` or ``CommandFailed``."""
     if oci.architecture() != "amd64":
         raise host.NotReady(f"guests need an amd64 host, and this one is {oci.architecture()}")
-    host.require(board, install=install, programs=host.PROGRAMS | PROGRAMS)
+    host.require(board, install=install, more=PROGRAMS)
     with disk.cache.lock(f"guest-{disk.kernel}"):
         if not disk.folder.exists():
             steps = build.root_steps(disk.cache, disk.roots)

@@ -35,8 +35,9 @@ class NotReady(Exception):
     """The machine lacks something; the message says what to do."""
 
 
-def missing_packages(programs: Mapping[str, str] = PROGRAMS) -> list[str]:
-    """The Debian packages of *programs* that are not installed."""
+def missing_packages(more: Mapping[str, str] | None = None) -> list[str]:
+    """The Debian packages of ``PROGRAMS``, and of *more* such programs, that are not installed."""
+    programs = {**PROGRAMS, **(more or {})}
     return sorted({package for program, package in programs.items() if shutil.which(program, path=search_path()) is None})
 
 
@@ -45,12 +46,12 @@ def search_path() -> str:
     return os.environ.get("PATH", "") + ":/usr/local/sbin:/usr/sbin:/sbin"
 
 
-def require(board: Board, *, install: bool, programs: Mapping[str, str] = PROGRAMS) -> None:
+def require(board: Board, *, install: bool, more: Mapping[str, str] | None = None) -> None:
     """Installs what is missing on the host, or raises ``NotReady`` with the names when *install* is false or not possible."""
     os.environ["PATH"] = search_path()
     if os.geteuid() != 0:
         raise NotReady("the sandbox makes network namespaces and mounts: run it as root")
-    missing = missing_packages(programs)
+    missing = missing_packages(more)
     if not missing:
         return
     command = f"apt-get install {' '.join(missing)}"

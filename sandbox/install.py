@@ -19,9 +19,14 @@ from ovnloom.sandbox.progress import Board
 
 CHART = CHECKOUT / "deploy" / "chart"
 VALUES = HERE / "values.yaml"
+DEFAULTS = """global: {images: {kubeovn: {tag: dev}}}
+networking:
+  NET_STACK: $stack
+$stack: {POD_CIDR: "$pods", SVC_CIDR: "$services"}
+"""
 NAMESPACE = "kube-system"
 RELEASE = "ovnloom"
-PATIENCE = "180s"
+PATIENCE = 180  # seconds
 UNCHECKED = "--disable-openapi-validation"  # Helm takes longer for it than for the rest; tests/packaging/test_install.py has it done
 PORT = 8080
 
@@ -72,10 +77,11 @@ def upgrade(plan: Plan, board: Board) -> dict[str, str]:
 
 
 def bed_values(plan: Plan) -> str:
-    """`sandbox/values.yaml` for this bed."""
+    """`sandbox/values.yaml` for this bed. One of machines alone gets the chart's defaults."""
     section = "dual_stack" if plan.dual else plan.options.stack
     facts = {"stack": section, "pods": plan.pods, "services": plan.services, "dns": plan.dns, "outside": plan.address(OUTSIDE)}
-    values = Template(VALUES.read_text()).substitute(facts, neighbor=plan.first("neighborAddress", "neighborIpv6Address"))
+    facts |= {"datapath": "system" if plan.machines else "netdev", "neighbor": plan.first("neighborAddress", "neighborIpv6Address")}
+    values = Template(VALUES.read_text() if plan.containers else DEFAULTS).substitute(facts)
     if plan.options.beside:  # the nodes of both beds have the same names
         join = plan.families("100.65.0.0/16", "fd00:100:65::/112")
         values = values.replace("\nnetworking:\n", f"\nnetworking:\n  CLUSTER_NAME: {plan.name}\n")
@@ -93,16 +99,20 @@ def helm(plan: Plan, *values: Path) -> None:
     run(in_lan(plan, *argv), env=kubernetes_environment(plan) | home)
 
 
+def timeout(plan: Plan) -> str:
+    return f"--timeout={PATIENCE * plan.slowness}s"
+
+
 def wait_nodes(plan: Plan) -> None:
     with explained(plan):
-        kubectl(plan, "wait", "--for=condition=Ready", "node", "--all", f"--timeout={PATIENCE}")
+        kubectl(plan, "wait", "--for=condition=Ready", "node", "--all", timeout(plan))
 
 
 def wait_pods(plan: Plan) -> None:
     """Waits for the product's workloads, CoreDNS and the test pods."""
     wait_rollout(plan)
     with explained(plan):
-        kubectl(plan, "wait", "--for=condition=Ready", "pod", "-l", "app=a", f"--timeout={PATIENCE}")
+        kubectl(plan, "wait", "--for=condition=Ready", "pod", "-l", "app=a", timeout(plan))
 
 
 def wait_rollout(plan: Plan) -> None:
@@ -114,9 +124,9 @@ def wait_rollout(plan: Plan) -> None:
             name = f"{workload['kind'].lower()}/{workload['metadata']['name']}"
             if workload["spec"].get("updateStrategy", {}).get("type") == "OnDelete":  # `rollout status` refuses those
                 ready = f"--for=jsonpath={{.status.numberReady}}={workload['status']['desiredNumberScheduled']}"
-                kubectl(plan, "-n", NAMESPACE, "wait", ready, name, f"--timeout={PATIENCE}")
+                kubectl(plan, "-n", NAMESPACE, "wait", ready, name, timeout(plan))
             else:
-                kubectl(plan, "-n", NAMESPACE, "rollout", "status", name, f"--timeout={PATIENCE}")
+                kubectl(plan, "-n", NAMESPACE, "rollout", "status", name, timeout(plan))
 
 
 @contextmanager
@@ -159,7 +169,7 @@ def connect(plan: Plan, pod: str, address: str) -> str:
     """ "" when *pod* opens a TCP connection to *address*, else what was said."""
     host = bracketed(address)
     try:
-        kubectl(plan, "exec", pod, "--", "/agnhost", "connect", f"{host}:{PORT}", "--timeout=5s")
+        kubectl(plan, "exec", pod, "--", "/agnhost", "connect", f"{host}:{PORT}", f"--timeout={5 * plan.slowness}s")
     except CommandFailed as error:
         return f"{pod} does not reach {host}:{PORT}: {error.output.strip()}"
     return ""

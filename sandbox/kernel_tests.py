@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import os
 import shutil
+import signal
 import subprocess
 import sys
 import tomllib
@@ -89,17 +90,17 @@ def copy_checkout(target: Path) -> None:
 
 
 @contextmanager
-def booting(plan: Plan) -> Iterator[Guest]:
+def booting(plan: Plan, kernel: Kernel) -> Iterator[Guest]:
     """A guest that has been powered on. It is gone afterwards; after a ``kill -9``, `down` or the next call removes it."""
     guest = Guest("guest", plan.folder / "guest", plan.space("guest"))
     cpus = min(4, os.cpu_count() or 1)
     teardown.end_space(guest.space)
     remove_tree(guest.folder)
+    signal.signal(signal.SIGTERM, signal.default_int_handler)
     try:
         network.make_space(guest.space)
-        guest.create(GuestDisk(plan.cache, plan.options.kernel).folder)
-        # No container runs here, and loading AppArmor's profiles would be half of the boot.
-        guest.start(Hardware(cpus, 3072, NICS, {"cache": plan.cache.top}, options=["systemd.mask=apparmor.service"]))
+        guest.create(GuestDisk(plan.cache, kernel).folder)
+        guest.start(Hardware(cpus, 3072, NICS, {"cache": plan.cache.top}))
         yield guest
     finally:
         teardown.end_space(guest.space)
@@ -108,9 +109,9 @@ def booting(plan: Plan) -> Iterator[Guest]:
             plan.folder.rmdir()
 
 
-def run_tests(plan: Plan, board: Board, arguments: Sequence[str], *, install: bool) -> int:
+def run_tests(plan: Plan, board: Board, arguments: Sequence[str], *, kernel: Kernel, install: bool) -> int:
     """Runs pytest with *arguments* in a new guest, and returns its exit code. ``TESTS`` run unless the arguments name others."""
-    cache, kernel = plan.cache, plan.options.kernel
+    cache = plan.cache
     prepare(cache, board, kernel, install=install)
     checkout, venv = cache.top / "guests" / f"checkout-{plan.name}", venv_of(cache)
     told = {name: os.environ[name] for name in PASSED_ON if name in os.environ} | {
@@ -124,7 +125,7 @@ def run_tests(plan: Plan, board: Board, arguments: Sequence[str], *, install: bo
     }
     python = ["env", "-i", "-C", str(checkout), *(f"{name}={value}" for name, value in told.items()), str(venv / "bin/python")]
     pytest = [*python, "-m", "pytest", f"--override-ini=testpaths={' '.join(TESTS)}", "-p", "no:cacheprovider", *arguments]
-    with cache.lock(f"guest-of-{plan.name}"), booting(plan) as guest:
+    with cache.lock(f"guest-of-{plan.name}"), booting(plan, kernel) as guest:
         with board.step("a guest with Debian's kernel"):
             # While it boots, the host compiles what it will import.
             copy_checkout(checkout)

@@ -5,11 +5,14 @@ from __future__ import annotations
 import json
 import shlex
 import shutil
+from concurrent.futures import ThreadPoolExecutor
 from functools import partial
 from pathlib import Path
+from tempfile import TemporaryDirectory
 
-from ovnloom.sandbox import cluster, container, images, network, store
+from ovnloom.sandbox import cluster, container, datacentre, images, network, store
 from ovnloom.sandbox.command import run
+from ovnloom.sandbox.container import Machine
 from ovnloom.sandbox.images import Support
 from ovnloom.sandbox.paths import Cache, key_of
 from ovnloom.sandbox.plan import OUTSIDE, Plan
@@ -25,6 +28,7 @@ KUBELET = """while true; do
 done
 """
 ANY_MACHINE = "--ignore-preflight-errors=all"  # a container is none that kubeadm knows
+ONE_PROCESSOR = "--ignore-preflight-errors=NumCPU"
 NO_FSYNC = {"extraArgs": [{"name": "unsafe-no-fsync", "value": "true"}]}  # other beds may keep the disk busy, and nothing here outlives it
 IMAGES = "kubeadm"  # folder of the archives, below that of the other images
 
@@ -35,13 +39,15 @@ def version_of(cache: Cache) -> str:
 
 
 def settings(plan: Plan, pods: str) -> str:
-    """What ``kubeadm init --config`` reads; *pods* is ``--pod-network-cidr``. The rest is what a node in a container needs."""
+    """What ``kubeadm init --config`` reads; *pods* is ``--pod-network-cidr``. Nodes in containers need more."""
     version = version_of(plan.cache)
     own = {"apiVersion": "kubeadm.k8s.io/v1beta4"}
     networking = {"podSubnet": pods, "serviceSubnet": plan.services}
-    documents = (
+    documents: list[dict[str, object]] = [
         {**own, "kind": "InitConfiguration", "localAPIEndpoint": {"advertiseAddress": plan.address(1)}},
         {**own, "kind": "ClusterConfiguration", "kubernetesVersion": version, "networking": networking, "etcd": {"local": NO_FSYNC}},
+    ]
+    of_containers: list[dict[str, object]] = [
         {
             "apiVersion": "kubelet.config.k8s.io/v1beta1",
             "kind": "KubeletConfiguration",
@@ -56,8 +62,8 @@ def settings(plan: Plan, pods: str) -> str:
             "kind": "KubeProxyConfiguration",
             "conntrack": {"maxPerCore": 0, "tcpEstablishedTimeout": "0s"},  # the kernel's limit of connections belongs to the host
         },
-    )
-    return "\n---\n".join(json.dumps(document) for document in documents)
+    ]
+    return "\n---\n".join(json.dumps(document) for document in documents + (of_containers if plan.containers else []))
 
 
 def fill(program: str, cache: Cache, folder: Path) -> None:
@@ -89,17 +95,29 @@ def up(plan: Plan, program: Path, pods: str) -> None:
     plan.logs.mkdir(parents=True)
     store.stand_on(plan)
     network.make_lan(plan)
-    machines = [cluster.boot_machine(plan, node, "runc") for node in plan.nodes]  # as most people have it
-    for machine in machines:
-        (machine.root / "etc/resolv.conf").write_text(f"nameserver {plan.address(OUTSIDE)}\n")  # CoreDNS does not start without one
-        shutil.copy2(program, machine.root / "sbin/kubeadm")
-        for archive in made if machine is machines[0] else [one for one in made if one.stem == "kube-proxy"]:
-            store.import_archive(machine, archive)
-        container.launch(machine, ["sh", "-c", KUBELET], "kubelet")
-    first, *others = machines
-    (first.root / "root/kubeadm.yaml").write_text(settings(plan, pods))
-    container.execute(first, ["kubeadm", "init", "--config=/root/kubeadm.yaml", ANY_MACHINE], timeout=240)
-    shutil.copyfile(first.root / "etc/kubernetes/admin.conf", plan.kubeconfig)
+    if plan.machines:
+        datacentre.make(plan)
+    with ThreadPoolExecutor(len(plan.nodes)) as pool:
+        first, *others = pool.map(partial(prepare, plan, program, made), plan.nodes)
+    unchecked = [ANY_MACHINE] if plan.containers else [ONE_PROCESSOR]
+    run(first.argv("tee", "/root/kubeadm.yaml"), stdin=settings(plan, pods))
+    container.execute(first, ["kubeadm", "init", "--config=/root/kubeadm.yaml", *unchecked], timeout=240 * plan.slowness)
+    plan.kubeconfig.write_text(container.execute(first, ["cat", "/etc/kubernetes/admin.conf"]))
     join = shlex.split(container.execute(first, ["kubeadm", "token", "create", "--print-join-command"]))
     for machine in others:
-        container.execute(machine, [*join, ANY_MACHINE], timeout=120)
+        container.execute(machine, [*join, *unchecked], timeout=120 * plan.slowness)
+
+
+def prepare(plan: Plan, program: Path, archives: list[Path], node: str) -> Machine:
+    """A node with kubeadm, which is *program*, its images and a kubelet that waits for it."""
+    machine = cluster.boot_machine(plan, node, "runc")  # as most people have it
+    run(machine.argv("tee", "/etc/resolv.conf"), stdin=f"nameserver {plan.address(OUTSIDE)}\n")  # CoreDNS does not start without one
+    with TemporaryDirectory(dir=plan.cache.images) as shared:
+        shutil.copy2(program, shared)
+        container.execute(machine, ["cp", f"/images/{Path(shared).name}/kubeadm", "/sbin/"])
+    for archive in archives:
+        if node == plan.nodes[0] or archive.stem == "kube-proxy":
+            store.import_archive(machine, archive)
+    if not machine.guest:
+        container.launch(machine, ["sh", "-c", KUBELET], "kubelet")
+    return machine

@@ -82,6 +82,12 @@ def wire_beside(plan: Plan) -> None:
             checksum_off(space, wire)
 
 
+def tunnel_address(plan: Plan, node: str) -> str:
+    """The address of eth1, with its prefix length."""
+    host = plan.host(number_of(node))
+    return plan.first(f"{tunnel(host)}/{LENGTH}", f"{tunnel6(host)}/{LENGTH6}")
+
+
 def make_nics(plan: Plan, node: str) -> None:
     """The node's namespace and its three NICs."""
     space, lan, number = plan.space(node), plan.space("lan"), number_of(node)
@@ -92,7 +98,7 @@ def make_nics(plan: Plan, node: str) -> None:
         ip(lan, f"link set {peer} master {switch} up")
         checksum_off(lan, peer)
         checksum_off(space, nic)
-    end = plan.first(f"{tunnel(plan.host(number))}/{LENGTH}", f"{tunnel6(plan.host(number))}/{LENGTH6} nodad")
+    end = tunnel_address(plan, node) + plan.first("", " nodad")
     ip(space, "link set eth0 up", "link set eth1 up", f"addr add {end} dev eth1")
     ip(space, *address_lines(plan, "eth0", *plan.management(number)))
     to_vlans = route_lines(plan, *plan.management(ROUTER), ALL_VLANS)

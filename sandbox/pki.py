@@ -39,7 +39,7 @@ def certificates(plan: Plan) -> list[Certificate]:
     """All certificates of the bed except the CA's own."""
     names = [SERVICE.rsplit(".", cut)[0] for cut in (4, 3, 2)] + [SERVICE]
     service = plan.families("10.96.0.1", "fd00:10:96::1")
-    server = [f"IP:{address}" for address in (*plan.addresses("node1").split(","), *service.split(","), "127.0.0.1")]
+    server = [f"IP:{address}" for address in (*plan.addresses(plan.control_plane).split(","), *service.split(","), "127.0.0.1")]
     return [
         Certificate("apiserver", "/CN=kube-apiserver", (*server, *(f"DNS:{name}" for name in names))),
         Certificate("kubelet-client", "/O=system:masters/CN=apiserver-kubelet-client"),

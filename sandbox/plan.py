@@ -17,7 +17,7 @@ Kernel = Literal["debian13", "debian12"]
 # No dash, so that no bed's names are the beginning of another's.
 NAME = re.compile(r"[a-z][a-z0-9]{0,14}")
 MAX_NODES = 60
-GATEWAY, OUTSIDE, ROUTER = 254, 253, 252
+GATEWAY, OUTSIDE, ROUTER, CONTROL = 254, 253, 252, 251
 # The hosts of the data centre, and the VLAN that each is in; 0: frames without a tag. The ROUTER between VLANs and nodes is the GATEWAY of
 # each VLAN.
 VLANS = {"vlan10": 10, "vlan20": 20, "untagged": 0}
@@ -30,7 +30,10 @@ class BadPlan(Exception):
 
 @dataclass(frozen=True, slots=True)
 class Options:
-    """What the user chose. *beside*: the name of another bed, to whose switches this one is wired."""
+    """What the user chose. *beside*: the name of another bed, to whose switches this one is wired.
+
+    *nodes* counts the nodes that are containers, *machines* those that are guests with *kernel*.
+    """
 
     nodes: int = 3
     stack: Stack = "dual"
@@ -42,10 +45,14 @@ class Options:
 
     def check(self) -> None:
         """Raises ``BadPlan``."""
-        if not 1 <= self.nodes <= MAX_NODES:
-            raise BadPlan(f"--nodes {self.nodes}: a bed has 1 to {MAX_NODES} nodes")
-        if self.masters not in (1, 3, 5) or self.masters > self.nodes:
-            raise BadPlan(f"--masters {self.masters}: 1, 3 or 5 of the bed's {self.nodes} nodes hold OVN's databases")
+        total = self.nodes + self.machines
+        if min(self.nodes, self.machines) < 0 or not 1 <= total <= MAX_NODES:
+            given = f"--nodes {self.nodes}" + (f" --machines {self.machines}" if self.machines else "")
+            raise BadPlan(f"{given}: a bed has 1 to {MAX_NODES} nodes")
+        if self.masters not in (1, 3, 5) or self.masters > total:
+            raise BadPlan(f"--masters {self.masters}: 1, 3 or 5 of the bed's {total} nodes hold OVN's databases")
+        if self.kernel != "debian13" and not self.machines:
+            raise BadPlan(f"--kernel {self.kernel}: containers have the host's kernel; add --machines")
 
 
 @dataclass(frozen=True, slots=True)
@@ -93,7 +100,30 @@ class Plan:
 
     @property
     def nodes(self) -> list[str]:
-        return [f"node{number}" for number in range(1, self.options.nodes + 1)]
+        return [f"node{number}" for number in range(1, self.options.nodes + self.options.machines + 1)]
+
+    @property
+    def containers(self) -> list[str]:
+        return self.nodes[: self.options.nodes]
+
+    @property
+    def machines(self) -> list[str]:
+        """The nodes that are guests."""
+        return self.nodes[self.options.nodes :]
+
+    @property
+    def mixed(self) -> bool:
+        return bool(self.containers and self.machines)
+
+    @property
+    def control_plane(self) -> str:
+        """Whose namespace the control plane runs in: that of node1 if it is a container, else one of its own."""
+        return "node1" if self.containers else "control"
+
+    @property
+    def slowness(self) -> int:
+        """The factor for timeouts: guests may be emulated."""
+        return 5 if self.machines else 1
 
     @property
     def masters(self) -> list[str]:
@@ -151,8 +181,8 @@ class Plan:
 
     @property
     def server(self) -> str:
-        """The API server's URL: it runs in the namespace of node1, as on a real control-plane node."""
-        return f"https://{bracketed(self.address(1))}:6443"
+        """The API server's URL."""
+        return f"https://{bracketed(self.address(number_of(self.control_plane)))}:6443"
 
     def save(self, facts: dict[str, str]) -> None:
         """Writes down what the bed is, and *facts* about it, once it runs."""
@@ -163,7 +193,7 @@ class Plan:
 
 
 def number_of(node: str) -> int:
-    return int(node.removeprefix("node"))
+    return CONTROL if node == "control" else int(node.removeprefix("node"))
 
 
 def management(host: int) -> str:

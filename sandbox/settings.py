@@ -5,13 +5,15 @@ from __future__ import annotations
 import json
 import os
 
-from ovnloom.sandbox.plan import Plan
+from ovnloom.sandbox.plan import Plan, number_of
 
 PAUSE = "registry.k8s.io/pause:3.10.1"
 GOGC = "400"  # with this, programs in Go use more memory and less processor time
 # A dozen of them share this machine. With a thread for each processor, each would spend much of its time looking for work.
 GO_DAEMON = (f"GOGC={GOGC}", f"GOMAXPROCS={max(1, (os.cpu_count() or 1) // 2)}")
 ACCOUNTS = ("ovn", "ovn-central", "ovn-ovs", "kube-ovn-cni", "kube-ovn-monitor")  # service accounts of the chart
+RARE_HOUSEKEEPING = "--housekeeping-interval=5m"  # how often a kubelet reads what each container uses; nobody looks at that here
+MUTATING_POLICIES = ("--feature-gates=MutatingAdmissionPolicy=true", "--runtime-config=admissionregistration.k8s.io/v1beta1=true")
 
 RUNTIME = "crun"  # of Pods: it starts a container or a probe for a fraction of what runc needs
 
@@ -37,6 +39,17 @@ def containerd(runtime: str) -> str:
 
 def kubelet(plan: Plan, node: str) -> str:
     """KubeletConfiguration as JSON, which is YAML."""
+    of_container = {
+        "cgroupDriver": "cgroupfs",
+        "cgroupsPerQOS": True,
+        "enforceNodeAllocatable": [],
+        "failSwapOn": False,
+        "localStorageCapacityIsolation": False,
+        "evictionHard": {"memory.available": "50Mi"},
+        "maxPods": 250,
+        "featureGates": {"KubeletCrashLoopBackOffMax": True},
+        "crashLoopBackOff": {"maxContainerRestartPeriod": "1s"},
+    }
     return json.dumps(
         {
             "kind": "KubeletConfiguration",
@@ -50,28 +63,20 @@ def kubelet(plan: Plan, node: str) -> str:
             "tlsCertFile": f"/pki/{node}.crt",
             "tlsPrivateKeyFile": f"/pki/{node}.key",
             "containerRuntimeEndpoint": "unix:///run/containerd/containerd.sock",
-            "cgroupDriver": "cgroupfs",
-            "cgroupsPerQOS": True,
-            "enforceNodeAllocatable": [],
-            "failSwapOn": False,
-            "localStorageCapacityIsolation": False,
             "imageGCHighThresholdPercent": 100,
-            "evictionHard": {"memory.available": "50Mi"},
-            "maxPods": 250,
             "staticPodPath": "/etc/kubernetes/manifests",
             "clusterDNS": [plan.dns],
             "clusterDomain": "cluster.local",
             "resolvConf": "/etc/resolv.conf",
             "nodeStatusReportFrequency": "1m",
-            "featureGates": {"KubeletCrashLoopBackOffMax": True},
-            "crashLoopBackOff": {"maxContainerRestartPeriod": "1s"},
+            **({"cgroupDriver": "systemd"} if node in plan.machines else of_container),
         },
         indent=1,
     )
 
 
 def kube_proxy(plan: Plan, node: str) -> str:
-    """KubeProxyConfiguration as JSON. The kernel's limit of connections belongs to the host: it is left alone."""
+    """KubeProxyConfiguration as JSON. In a container it leaves the limits of conntrack alone: they are the host's."""
     return json.dumps(
         {
             "kind": "KubeProxyConfiguration",
@@ -80,7 +85,7 @@ def kube_proxy(plan: Plan, node: str) -> str:
             "hostnameOverride": node,
             "clusterCIDR": plan.pods,
             "clientConnection": {"kubeconfig": "/pki/proxy.kubeconfig"},
-            "conntrack": {"maxPerCore": 0, "tcpEstablishedTimeout": "0s"},
+            "conntrack": {} if node in plan.machines else {"maxPerCore": 0, "tcpEstablishedTimeout": "0s"},
             "nftables": {"minSyncPeriod": "100ms"},
             "iptables": {"minSyncPeriod": "100ms"},
         },
@@ -96,7 +101,7 @@ def kubelet_command(plan: Plan, node: str) -> list[str]:
         f"--hostname-override={node}",
         f"--node-ip={plan.addresses(node)}",
         "--root-dir=/var/lib/kubelet",
-        "--housekeeping-interval=5m",  # how often it reads what each container uses; nobody looks at that here
+        RARE_HOUSEKEEPING,
         "-v=2",
     ]
 
@@ -118,7 +123,7 @@ def apiserver_command(plan: Plan) -> list[str]:
     return [
         f"{plan.bin}/kube-apiserver",
         "--etcd-servers=http://127.0.0.1:2379",
-        f"--advertise-address={plan.address(1)}",
+        f"--advertise-address={plan.address(number_of(plan.control_plane))}",
         "--secure-port=6443",
         f"--tls-cert-file={pki}/apiserver.crt",
         f"--tls-private-key-file={pki}/apiserver.key",
@@ -145,6 +150,8 @@ def apiserver_command(plan: Plan) -> list[str]:
         f"--audit-log-path={plan.logs}/audit.log",
         "--audit-log-maxsize=100",
         "--audit-log-maxbackup=3",
+        *([] if plan.containers else ["--enable-aggregator-routing=true"]),  # no kube-proxy runs beside it
+        *(MUTATING_POLICIES if plan.mixed else []),
     ]
 
 

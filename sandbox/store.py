@@ -10,9 +10,10 @@ import contextlib
 import os
 import shutil
 from pathlib import Path
+from threading import Lock
 
 from ovnloom.sandbox import container, images, product, teardown
-from ovnloom.sandbox.command import remove_tree, succeeds
+from ovnloom.sandbox.command import remove_tree, run, succeeds
 from ovnloom.sandbox.container import Machine
 from ovnloom.sandbox.paths import Cache, key_of, point
 from ovnloom.sandbox.plan import Plan
@@ -23,6 +24,7 @@ METADATA = "io.containerd.metadata.v1.bolt/meta.db"
 SNAPSHOTTER = "io.containerd.snapshotter.v1.overlayfs"
 BLOBS = "io.containerd.content.v1.content/blobs/sha256"
 PRODUCT = "product"  # a file beside the databases: which image of the product is inside
+WRITING = Lock()
 
 
 def store_key(made: product.Product | None) -> str:
@@ -118,6 +120,16 @@ def share(store: Path, machine: Machine) -> None:
         (target / SNAPSHOTTER / "snapshots" / snapshot.name).symlink_to(f"/store/{SNAPSHOTTER}/snapshots/{snapshot.name}")
     if (store / PRODUCT).exists():
         shutil.copyfile(store / PRODUCT, machine.folder / PRODUCT)
+
+
+def as_disk(plan: Plan) -> Path:
+    """The bed's store as a file system for guests. It is written when it is first asked for, and goes with the store."""
+    disk, fresh = of_bed(plan) / "disk", plan.folder / "store.part"
+    with WRITING:
+        if not disk.exists():
+            run(["mke2fs", "-q", "-t", "ext4", "-d", of_bed(plan), fresh, "16G"])
+            fresh.replace(disk)
+    return disk
 
 
 def remove_unused(cache: Cache, keep: Path) -> None:

@@ -14,6 +14,7 @@ from pathlib import Path
 
 from ovnloom.sandbox import datacentre, host, network
 from ovnloom.sandbox.command import remove_tree, run, succeeds
+from ovnloom.sandbox.container import Machine
 from ovnloom.sandbox.plan import Plan
 from ovnloom.sandbox.ready import TooLate, until
 
@@ -58,6 +59,12 @@ def our_containers(plan: Plan) -> list[str]:
         return []
     listing = json.loads(run(["runc", "list", "-f", "json"]) or "null") or []
     return [entry["id"] for entry in listing if plan.mine(entry["id"])]
+
+
+def running_nodes(plan: Plan) -> list[Machine]:
+    containers = our_containers(plan)
+    nodes = (Machine(plan, node) for node in plan.nodes)
+    return [node for node in nodes if (node.guest.pid if node.guest else node.container in containers)]
 
 
 def our_spaces(plan: Plan) -> list[str]:
@@ -160,7 +167,12 @@ def down(plan: Plan) -> Remains:
 
 
 def down_node(plan: Plan, node: str) -> None:
-    """Destroys one node, its disk too. The control plane, which lives in node1's namespace, stays."""
+    """Destroys one node, its disk too. The control plane stays."""
+    if guest := Machine(plan, node).guest:
+        guest.power_off()
+        datacentre.unplug(plan, node)
+        remove_tree(guest.folder)
+        return
     succeeds(["runc", "delete", "-f", plan.space(node)])
     folder = plan.folder / "nodes" / node
     for point in our_mounts(plan):

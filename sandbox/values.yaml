@@ -6,7 +6,7 @@ global:
 networking:
   NET_STACK: $stack
   IFACE: eth1
-  DATAPATH_TYPE: netdev  # no kernel module is asked of the host
+  DATAPATH_TYPE: $datapath  # containers ask no kernel module of the host
 $stack: {POD_CIDR: "$pods", SVC_CIDR: "$services"}
 kube-ovn-cni:
   maxUnavailable: 100%  # all agents are replaced at once: nobody else is on this cluster

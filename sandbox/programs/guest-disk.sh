@@ -53,6 +53,10 @@ chroot "$root" systemctl -q disable ssh getty@tty1 NetworkManager systemd-networ
 chroot "$root" systemctl -q mask apt-daily.timer apt-daily-upgrade.timer dpkg-db-backup.timer fstrim.timer serial-getty@ttyS0 getty-static modprobe@drm
 mkdir -p "$root/etc/systemd/system-generators"
 ln -s /dev/null "$root/etc/systemd/system-generators/systemd-ssh-generator"
+# AppArmor's profiles of a hundred programs that are not installed would be compiled at the first boot.
+for profile in "$root"/etc/apparmor.d/*; do
+  [ -d "$profile" ] || [ -e "$root/usr/sbin/${profile##*/}" ] || [ -e "$root/usr/bin/${profile##*/}" ] || rm "$profile"
+done
 rm -f "$root/etc/resolv.conf" "$root/etc/hostname" "$root/var/lib/dbus/machine-id"
 : >"$root/etc/resolv.conf"
 : >"$root/etc/machine-id" # each guest makes its own: udev derives MACs from it

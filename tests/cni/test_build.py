@@ -46,7 +46,12 @@ def test_equal_source_gives_equal_bytes_wherever_it_lies(cache: Path, tmp_path: 
     (tmp_path / "elsewhere").mkdir()
     monkeypatch.setattr(build, "SOURCE", Path(shutil.copy(build.SOURCE, tmp_path / "elsewhere")))
     assert {arch: path.read_bytes() for arch, path in build.build(tmp_path / "there").items()} == here
-    assert {path.name for path in (tmp_path / "there").iterdir()} == {"kube-ovn-amd64", "kube-ovn-arm64", "launcher-amd64", "launcher-arm64"}
+    assert {path.name for path in (tmp_path / "there").iterdir()} == {
+        "kube-ovn-amd64",
+        "kube-ovn-arm64",
+        "launcher-amd64",
+        "launcher-arm64",
+    }
     assert all(path.stat().st_mode & 0o111 == 0o111 for path in (tmp_path / "there").iterdir())
 
 

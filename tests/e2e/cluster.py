@@ -16,6 +16,7 @@ from pathlib import Path
 
 from ovnloom.sandbox import cluster as sandbox
 from ovnloom.sandbox.command import CommandFailed, run
+from ovnloom.sandbox.container import Machine
 from ovnloom.sandbox.plan import Plan, management, management6, number_of
 from ovnloom.sandbox.ready import TooLate, until
 from ovnloom.sandbox.settings import RUNTIME
@@ -207,12 +208,17 @@ class Cluster:
         """In the first container of *pod*, by the runtime that ``kubectl exec`` would reach after three other programs."""
         name = pod["spec"]["containers"][0]["name"]
         ids = [status.get("containerID", "") for status in pod["status"].get("containerStatuses", ()) if status["name"] == name]
-        runtime = (RUNTIME, "--root=/run/containerd/runc/k8s.io", "exec", "".join(ids).removeprefix("containerd://") or "not-started")
-        return run(["runc", "exec", self.plan.space(pod["spec"]["nodeName"]), *runtime, *argv], timeout=timeout)
+        node = pod["spec"]["nodeName"]
+        program = "runc" if node in self.plan.machines else RUNTIME
+        runtime = (program, "--root=/run/containerd/runc/k8s.io", "exec", "".join(ids).removeprefix("containerd://") or "not-started")
+        return run(self.on_argv(node, *runtime, *argv), timeout=timeout)
 
     def on(self, node: str, *argv: str, stdin: str = "") -> str:
         """Runs *argv* on *node*."""
-        return run(["runc", "exec", self.plan.space(node), *argv], stdin=stdin, timeout=120)
+        return run(self.on_argv(node, *argv), stdin=stdin, timeout=120)
+
+    def on_argv(self, node: str, *argv: str) -> list[str]:
+        return Machine(self.plan, node).argv(*argv)
 
     def outside_argv(self, *argv: str) -> list[str]:
         return ["ip", "netns", "exec", self.plan.space("out"), *argv]
@@ -259,7 +265,7 @@ class Cluster:
                 return False
 
         try:
-            until(true, what, seconds)
+            until(true, what, seconds * self.plan.slowness)
         except TooLate as late:
             raise late from next(iter(failures), None)
 

@@ -3,20 +3,37 @@
 from __future__ import annotations
 
 from ovnloom.sandbox import cluster as sandbox
-from ovnloom.sandbox import container, datacentre, network, store
-from ovnloom.sandbox.command import succeeds
+from ovnloom.sandbox import container, datacentre, machines, network, store
+from ovnloom.sandbox.command import run, succeeds
 from ovnloom.sandbox.container import Machine
 from ovnloom.sandbox.plan import Plan
 from ovnloom.sandbox.teardown import our_cgroups, our_mounts
 
 
+def freeze(plan: Plan, node: str) -> None:
+    """Its processes stand still. The kernel of a container goes on."""
+    guest = Machine(plan, node).guest
+    run(["kill", "-STOP", str(guest.pid)] if guest else ["runc", "pause", plan.space(node)])
+
+
+def thaw(plan: Plan, node: str) -> None:
+    guest = Machine(plan, node).guest
+    run(["kill", "-CONT", str(guest.pid)] if guest else ["runc", "resume", plan.space(node)])
+
+
 def power_off(plan: Plan, node: str) -> None:
+    if node in plan.machines:
+        machines.power_off(plan, node)
+        return
     succeeds(["runc", "delete", "-f", plan.space(node)])
     network.remove_nics(plan, node)
     datacentre.unplug(plan, node)
 
 
 def power_on(plan: Plan, node: str) -> None:
+    if node in plan.machines:
+        machines.power_on(plan, node)
+        return
     machine = Machine(plan, node)
     for point in our_mounts(plan):  # what the kubelet had mounted for pods
         if point.startswith(f"{machine.folder}/") and point != str(machine.root):

@@ -13,10 +13,9 @@ from itertools import pairwise
 
 import pytest
 
-from ovnloom.sandbox.command import run
 from ovnloom.sandbox.plan import OUTSIDE, management, management6
 from tests.e2e.cluster import TOOLS, Cluster, Pod, curl, namespace_spec, pod_spec, subnet_spec
-from tests.e2e.power import power_off, power_on
+from tests.e2e.power import freeze, power_off, power_on, thaw
 from tests.e2e.stream import Stream
 
 NAMESPACE = SUBNET = "e2e-gateways"
@@ -229,14 +228,14 @@ def test_when_a_gateway_dies_the_next_one_serves(cluster: Cluster, pod: Pod, rec
     words = ("-n", NAMESPACE, "exec", "-i", pod.name, "--", "python3", "-c", SEND, outside(family), str(WEB))
     sending = Stream(cluster.kubectl_argv(*words))
     receiving.wait_for("\n")
-    run(["runc", "pause", cluster.plan.space(dying)]) if death == "frozen" else power_off(cluster.plan, dying)
+    (freeze if death == "frozen" else power_off)(cluster.plan, dying)
     try:
         cluster.eventually(partial(_answered, cluster, pod, cluster.node_address(next_one, family)), "another gateway")
         receiving.wait_for(f" {cluster.node_address(next_one, family)}\n")
     finally:
         sending.end()
         longest, addresses = gap(receiving.end())
-        run(["runc", "resume", cluster.plan.space(dying)]) if death == "frozen" else power_on(cluster.plan, dying)
+        (thaw if death == "frozen" else power_on)(cluster.plan, dying)
     record(f"{death} gateway, s", longest)
     assert addresses == [cluster.node_address(node, family) for node in (dying, next_one)] and longest < LIMIT
     cluster.steady()

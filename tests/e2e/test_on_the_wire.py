@@ -268,7 +268,7 @@ def test_a_mirror(site: Site) -> None:
     site.says(partial(site.cluster.on, watched.node, "ip", "-br", "link", "show", "up"), "mirror0")
     site.reaches(OFFICE_HOST, watched)
     tcpdump = ("timeout", "4", "tcpdump", "-Z", "root", "--immediate-mode", "-ltnni", "mirror0", "icmp or (vlan and icmp)")
-    capture = Stream(["runc", "exec", site.cluster.plan.space(watched.node), *tcpdump])
+    capture = Stream(site.cluster.on_argv(watched.node, *tcpdump))
     while "listening" not in (line := capture.next_line()):
         assert line, "tcpdump has ended"
     site.run(OFFICE_HOST, "ping", "-c", "2", "-i", "0.2", watched.addresses["4"])
@@ -560,7 +560,7 @@ def test_exchanged_names(site: Site) -> None:
 def test_a_connection_to_the_api_server_survives_takeover_and_return(site: Site) -> None:
     cluster = site.cluster
     before = addresses_of_device(cluster, "node3", "eth0")
-    client = Stream(["runc", "exec", cluster.plan.space("node3"), "python3", "-c", ASK_API_SERVER, cluster.node_address("node1", "4")])
+    client = Stream(cluster.on_argv("node3", "python3", "-c", ASK_API_SERVER, cluster.node_address("node1", "4")))
     site.cleanup.callback(client.end)
 
     def ask() -> str:

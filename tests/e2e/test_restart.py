@@ -93,7 +93,7 @@ def test_traffic_survives_a_restart(
     client, server = pods
     entry = cluster.kubectl_argv("-n", NAMESPACE, "exec", "-i", client.name, "--")
     streams = {f"ping{family}": Stream([*entry, "sh", "-c", PING.format(address)]) for family, address in server.addresses.items()}
-    streams["node ping4"] = Stream(["runc", "exec", cluster.plan.space("node2"), "sh", "-c", PING.format(server.addresses["4"])])
+    streams["node ping4"] = Stream(cluster.on_argv("node2", "sh", "-c", PING.format(server.addresses["4"])))
     tcp = Stream([*entry, "python3", "-c", PROBE, "hold", server.addresses["4"], str(PORT)])
     assert tcp.next_line() == "held\n"
     try:

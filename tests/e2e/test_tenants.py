@@ -83,7 +83,7 @@ def test_a_pod_reaches_no_end_of_a_tunnel(cluster: Cluster, pods: tuple[Pod, Pod
     """Neither on its own node nor on another one. Nodes reach each other's."""
 
     def heard(node: str, send: Callable[[str], object]) -> str:
-        listen = Stream(["runc", "exec", cluster.plan.space(node), "python3", "-c", LISTEN, *TUNNELS, LAST])
+        listen = Stream(cluster.on_argv(node, "python3", "-c", LISTEN, *TUNNELS, LAST))
         assert listen.next_line() == "listening\n"
 
         def over() -> bool:

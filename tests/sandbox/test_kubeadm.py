@@ -52,8 +52,13 @@ def program(plan: Plan) -> Path:
 
 
 @pytest.fixture
-def bed(plan: Plan, program: Path) -> Iterator[Plan]:
-    two = make_plan(plan.cache, plan.name, Options(nodes=2, stack="ipv4"))
+def options() -> Options:
+    return Options(nodes=2, stack="ipv4")
+
+
+@pytest.fixture
+def bed(plan: Plan, program: Path, options: Options) -> Iterator[Plan]:
+    two = make_plan(plan.cache, plan.name, options)
     build.build_all(two, Board(), install=False)
     [pods] = re.findall(r"(?m)^kubeadm init --pod-network-cidr=(\S+)$", PAGE)
     kubeadm.up(two, program, pods)
@@ -65,11 +70,11 @@ def test_from_kubeadm_to_pods_that_talk(bed: Plan) -> None:
     def shell(block: str) -> str:
         home = {f"HELM_{kind}_HOME": str(bed.folder / "helm") for kind in ("CACHE", "CONFIG", "DATA")}
         argv = in_lan(bed, "bash", "-euo", "pipefail", "-c", f"cd {CHECKOUT}\n{block}")
-        return run(argv, env=kubernetes_environment(bed) | home, timeout=400)
+        return run(argv, env=kubernetes_environment(bed) | home, timeout=400 * bed.slowness)
 
     *_, network, pods = blocks(PAGE, "sh")
     with install.explained(bed):
-        shell(re.sub("(?m)^helm install .*$", lambda line: line[0] + NO_MODULE, network))
+        shell(re.sub("(?m)^helm install .*$", lambda line: line[0] + (NO_MODULE if bed.containers else ""), network))
         install.wait_nodes(bed)
         answer = shell(pods)
     assert "NOW: " in answer, "the page of agnhost"
