@@ -13,7 +13,9 @@ from ovnloom.sandbox.progress import Board, Step, run_steps
 from ovnloom.sandbox.supply import Origin, Supply
 
 # About what each Go module puts out while it is built from nothing: lines of `go build -v`, for the bars.
-COMPILED = {"etcd": 460, "kubernetes": 2000, "agnhost": 150, "helm": 1000, "coredns": 2300, "suite": 150}
+COMPILED = {"etcd": 460, "kubernetes": 2000, "agnhost": 330, "helm": 1000, "coredns": 900, "suite": 2000}
+ASSEMBLED = "programs together"
+AT_ONCE = 8  # steps: most use one CPU at most, or wait for the network
 
 
 def build_all(plan: Plan, board: Board, *, install: bool, with_product: bool = True, origin: Origin = "packages") -> None:
@@ -22,13 +24,11 @@ def build_all(plan: Plan, board: Board, *, install: bool, with_product: bool = T
     Raises ``NotReady``, ``NotPublished`` or ``CommandFailed``; nothing half-made is ever used.
     """
     cache = plan.cache
-    build_base(cache, board, install=install, origin=origin)
+    host.require(board, install=install)
     with cache.lock("build"):
-        log = fresh_log(cache, "images")
-        if any(not images.support_archive(cache, image).exists() for image in images.support_images()):
-            with board.live(), board.step("images of Kubernetes and its suite", log):
-                images.build_support(cache)
-        made = build_image(cache, board) if with_product and product.exists() else product.current(cache)
+        steps = base_steps(cache, origin=origin)
+        run_steps(board, [*steps, *image_steps(cache, steps, with_product=with_product)], AT_ONCE)
+        made = product.current(cache)
         if not (cache.store / store.store_key(made)).exists():
             with board.live(), board.step("images unpacked for all nodes"):
                 store.seed(plan, made)
@@ -45,7 +45,7 @@ def build_base(cache: Cache, board: Board, *, install: bool, origin: Origin = "p
     """Programs and Debian folders alone: what tests need that start no bed."""
     host.require(board, install=install)
     with cache.lock("build"):
-        run_steps(board, base_steps(cache, origin=origin))
+        run_steps(board, base_steps(cache, origin=origin), AT_ONCE)
 
 
 def build_for_tests(cache: Cache, board: Board) -> None:
@@ -92,6 +92,23 @@ def base_steps(cache: Cache, *, origin: Origin = "packages") -> list[Step]:
     return steps
 
 
+def image_steps(cache: Cache, before: Sequence[Step], *, with_product: bool) -> list[Step]:
+    """The steps of the images that are missing. Each begins as soon as those of *before* that it needs have ended."""
+
+    def among(*names: str) -> tuple[str, ...]:
+        return tuple(step.name for step in before if step.name in names)
+
+    steps = []
+    if any(not images.support_archive(cache, image).exists() for image in images.support_images()):
+        needs = among("Debian folder node", "pause", ASSEMBLED)
+        steps.append(Step("images of Kubernetes and its suite", partial(images.build_support, cache), needs))
+    if with_product and product.exists() and not product.fresh(cache):
+        log = fresh_log(cache, "product")
+        needs = among("Debian folder product", "pause")  # pause compiles the C library that the CNI plugin needs too
+        steps.append(Step("image of ovnloom", partial(product.build_product, cache, log), needs, log))
+    return steps
+
+
 def root_steps(cache: Cache, wanted: Sequence[roots.Root]) -> list[Step]:
     steps = []
     for root in wanted:
@@ -114,7 +131,7 @@ def program_steps(cache: Cache, origin: Origin = "packages") -> list[Step]:
         if one.origin == "source":  # one compiler at a time: each uses all CPUs
             steps.append(supply_step(cache, one, needs=tuple(step.name for step in steps)))
     steps += [supply_step(cache, one) for one in missing if one.origin != "source"]
-    return [*steps, Step("programs together", partial(supply.assemble, cache, chosen), needs=tuple(step.name for step in steps))]
+    return [*steps, Step(ASSEMBLED, partial(supply.assemble, cache, chosen), needs=tuple(step.name for step in steps))]
 
 
 def supply_step(cache: Cache, one: Supply, needs: tuple[str, ...] = ()) -> Step:

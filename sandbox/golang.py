@@ -1,4 +1,4 @@
-"""Kubernetes, etcd, Helm and CoreDNS, built from their Go modules, each pinned by a go.sum in `sandbox/modules/`."""
+"""Programs that can be built from their Go modules, each pinned by a go.sum in `sandbox/modules/`."""
 
 from __future__ import annotations
 
@@ -80,7 +80,7 @@ def modules() -> list[Module]:
         ),
         Module(
             "agnhost",
-            {"agnhost": f"{KUBERNETES}/test/images/agnhost"},
+            {"agnhost": "./agnhost"},
             files={"localhost.crt": certificates + ".crt", "localhost.key": certificates + ".key"},
             pinned_by="kubernetes",
         ),
@@ -90,10 +90,11 @@ def modules() -> list[Module]:
 
 
 def suite() -> Module:
-    """Kubernetes' own end-to-end suite, which takes as long to build as all of Kubernetes."""
+    """Kubernetes' own end-to-end suite, with the complete agnhost. It takes as long to build as all of Kubernetes."""
     return Module(
         "suite",
-        {"ginkgo": "github.com/onsi/ginkgo/v2/ginkgo", "regression-issue-74839": f"{KUBERNETES}/test/images/regression-issue-74839"},
+        {"ginkgo": "github.com/onsi/ginkgo/v2/ginkgo"}
+        | {name: f"{KUBERNETES}/test/images/{name}" for name in ("agnhost", "regression-issue-74839")},
         tests={"e2e.test": f"{KUBERNETES}/test/e2e"},
         flags=kubernetes_flags(kubernetes_version()),
         pinned_by="kubernetes",
@@ -110,6 +111,11 @@ def prometheus() -> Module:
 def cnitool() -> Module:
     """The CNI project's own runtime in small, which a test of the agent needs."""
     return Module("cnitool", {"cnitool": "github.com/containernetworking/cni/cnitool"})
+
+
+def recent_coredns() -> Module:
+    """For kubeadm, whose Corefile the released package is too old for."""
+    return Module("recent-coredns", {"coredns": "."}, pinned_by="coredns")
 
 
 def helm3() -> Module:
@@ -151,7 +157,8 @@ class Toolchain:
         """Runs `go` with *arguments* in *folder*; the answer when not *logged*."""
         env = {"CGO_ENABLED": "0", "GOTOOLCHAIN": "auto", "GOFLAGS": "", "GOGC": GOGC}
         argv = [*self.local, *arguments] if self.local else self._inside(folder, arguments)
-        return run(enclosed(argv), cwd=folder, env=env, log=self.log if logged else None)
+        # Go keeps all CPUs busy to its end, so steps that cannot do that go first.
+        return run(enclosed(["nice", *argv]), cwd=folder, env=env, log=self.log if logged else None)
 
     def _inside(self, folder: Path, arguments: tuple[str, ...]) -> list[str]:
         """`go` in the root folder. The mounts are made in a namespace that ends with the command (see ``enclosed``)."""

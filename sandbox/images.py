@@ -9,7 +9,7 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from ovnloom.cni import build
-from ovnloom.sandbox import golang, oci
+from ovnloom.sandbox import golang, oci, supply
 from ovnloom.sandbox.command import run
 from ovnloom.sandbox.paths import HERE, Cache, key_of, key_of_files
 from ovnloom.sandbox.roots import Root, node_root
@@ -18,8 +18,8 @@ from ovnloom.sandbox.settings import PAUSE
 SUITE = "registry.k8s.io/e2e-test-images"
 AGNHOST = f"{SUITE}/agnhost:2.56"
 DISTROLESS_IPTABLES = "registry.k8s.io/build-image/distroless-iptables:v0.7.14"
-COREDNS = "registry.k8s.io/coredns/coredns:v1.12.1"
-RECIPE = "2"  # to be raised when a function below fills a folder differently
+COREDNS = "localhost/coredns:sandbox"
+RECIPE = "3"  # to be raised when a function below fills a folder differently
 
 
 @dataclass(frozen=True, slots=True)
@@ -45,12 +45,18 @@ def support_images() -> list[Support]:
 
 
 def suite_images() -> list[Support]:
-    """What Kubernetes' end-to-end suite asks for beside them."""
+    """What Kubernetes' end-to-end suite asks for beside them. Its agnhost has all commands, and replaces the other."""
     return [
+        Support("agnhost", AGNHOST, fill_complete_agnhost, node_root(), entrypoint=("/agnhost",), command=("pause",)),
         Support("boom", f"{SUITE}/regression-issue-74839:1.2", fill_boom, entrypoint=("/regression-issue-74839",)),
         Support("iptables", DISTROLESS_IPTABLES, fill_nothing, node_root(), command=("sleep", "infinity")),
         Support("dnsutils", f"{SUITE}/jessie-dnsutils:1.7", fill_nothing, node_root(), command=("sleep", "infinity")),
     ]
+
+
+def recent_coredns(name: str) -> Support:
+    """CoreDNS for kubeadm, under the *name* that it asks for."""
+    return Support("coredns", name, fill_recent_coredns, entrypoint=("/coredns",))
 
 
 def build_pause(cache: Cache, log: Path) -> None:
@@ -75,6 +81,10 @@ def fill_pause(cache: Cache, folder: Path) -> None:
 
 def fill_coredns(cache: Cache, folder: Path) -> None:
     shutil.copy2(cache.bin / "current" / "coredns", folder / "coredns")
+
+
+def fill_recent_coredns(cache: Cache, folder: Path) -> None:
+    shutil.copy2(supply.programs(cache, golang.recent_coredns()) / "coredns", folder / "coredns")
 
 
 def fill_nothing(cache: Cache, folder: Path) -> None:
@@ -112,6 +122,11 @@ def fill_agnhost(cache: Cache, folder: Path) -> None:
     for name in ("localhost.crt", "localhost.key"):
         shutil.copy2(programs / name, folder / name)
         (folder / name).chmod(0o644)
+
+
+def fill_complete_agnhost(cache: Cache, folder: Path) -> None:
+    fill_agnhost(cache, folder)
+    shutil.copy2(golang.suite().path(cache) / "agnhost", folder / "agnhost")
 
 
 def base_name(root: Root) -> str:

@@ -53,7 +53,7 @@ spec:
       terminationGracePeriodSeconds: 0
       containers:
         - name: coredns
-          image: registry.k8s.io/coredns/coredns:v1.12.1
+          image: localhost/coredns:sandbox
           imagePullPolicy: IfNotPresent
           args: [-conf, /etc/coredns/Corefile]
           readinessProbe:

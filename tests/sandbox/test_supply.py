@@ -40,7 +40,7 @@ def amd64(monkeypatch: pytest.MonkeyPatch) -> None:
 
 
 def test_only_what_nobody_releases_is_compiled_unless_asked(tmp_path: Path) -> None:
-    assert compiled(Cache(tmp_path)) == {"agnhost", "coredns"}
+    assert compiled(Cache(tmp_path)) == {"agnhost"}
     assert compiled(Cache(tmp_path), "download") == {"agnhost"}
     assert compiled(Cache(tmp_path), "source") == {one.name for one in golang.modules()}
     assert "download" not in origins(Cache(tmp_path)).values()

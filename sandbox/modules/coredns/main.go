@@ -1,4 +1,4 @@
-// CoreDNS with the plugins that a cluster and its tests use. All of them would bring the clients of four clouds, and take minutes to build.
+// A recent CoreDNS with the plugins that a cluster and its tests use. All of them would bring the clients of four clouds.
 package main
 
 import (
