@@ -19,6 +19,7 @@ SUITE = "registry.k8s.io/e2e-test-images"
 AGNHOST = f"{SUITE}/agnhost:2.56"
 DISTROLESS_IPTABLES = "registry.k8s.io/build-image/distroless-iptables:v0.7.14"
 COREDNS = "localhost/coredns:sandbox"
+PAUSE_SOURCE = HERE / "programs" / "pause.c"
 RECIPE = "3"  # to be raised when a function below fills a folder differently
 
 
@@ -61,16 +62,15 @@ def recent_coredns(name: str) -> Support:
 
 def build_pause(cache: Cache, log: Path) -> None:
     """`images/pause`: a static program, compiled by the zig compiler of the Python environment."""
-    source = HERE / "programs" / "pause.c"
     target, memo = cache.images / "pause", cache.images / "pause.key"
-    key = key_of_files([source])
+    key = key_of_files([PAUSE_SOURCE])
     if target.exists() and memo.exists() and memo.read_text() == key:
         return
     cache.images.mkdir(parents=True, exist_ok=True)
     machine = {"amd64": "x86_64", "arm64": "aarch64"}[oci.architecture()]
     flags = ["-target", f"{machine}-linux-musl", "-static", "-Os", "-s"]
     fresh = target.with_suffix(".part")
-    run([sys.executable, "-m", "ziglang", "cc", *flags, "-o", fresh, source], log=log, env=build.environment(cache.top))
+    run([sys.executable, "-m", "ziglang", "cc", *flags, "-o", fresh, PAUSE_SOURCE], log=log, env=build.environment(cache.top))
     fresh.replace(target)
     memo.write_text(key)
 
@@ -147,7 +147,7 @@ def base_layer(cache: Cache, root: Root) -> oci.Blob:
 def support_key() -> str:
     """Changes when any of these images would."""
     programs = [module.key() for module in golang.modules() if module.name in ("agnhost", "coredns")]
-    return key_of(RECIPE, repr([image.name for image in support_images()]), node_root().key(), *programs, key_of_files([HERE / "programs"]))
+    return key_of(RECIPE, repr([image.name for image in support_images()]), node_root().key(), *programs, key_of_files([PAUSE_SOURCE]))
 
 
 def support_archive(cache: Cache, image: Support) -> Path:
