@@ -5,6 +5,8 @@ from __future__ import annotations
 import json
 import os
 import subprocess
+from collections import Counter
+from collections.abc import Iterator
 from functools import cache
 from pathlib import Path
 from typing import Any
@@ -12,10 +14,13 @@ from typing import Any
 import pytest
 import yaml
 
+from ovnloom.sandbox import golang, supply
+from ovnloom.sandbox.paths import default_cache
 from tests.functional.apiserver import binary
 
 CHART = Path(__file__).resolve().parents[2] / "deploy" / "chart"
 Manifest = dict[str, Any]
+LIST_KEYS = {"env": ("name",), "volumes": ("name",), "volumeMounts": ("mountPath",), "ports": ("containerPort", "port", "protocol")}
 
 
 def helm() -> str:
@@ -26,6 +31,11 @@ def helm() -> str:
     return str(found)
 
 
+def helm3() -> Path:
+    """A released Helm 3; fetched when it is first needed. The other one is Helm 4."""
+    return supply.programs(default_cache(), golang.helm3()) / "helm"
+
+
 def try_render(values: Manifest) -> subprocess.CompletedProcess[str]:
     words = [helm(), "template", "ovnloom", str(CHART), "-n", "kube-system", "--kube-version=1.34.0", "-f", "-"]
     return subprocess.run(words, input=json.dumps(values), capture_output=True, text=True, check=False)
@@ -34,7 +44,22 @@ def try_render(values: Manifest) -> subprocess.CompletedProcess[str]:
 def render_anew(**values: Any) -> list[Manifest]:
     done = try_render({"MASTER_NODES": "10.0.0.1", **values})
     assert done.returncode == 0, done.stderr
-    return parsed(done.stdout)
+    manifests = parsed(done.stdout)
+    assert not list(duplicates(manifests)), "Helm 4 applies server-side, which refuses these"
+    return manifests
+
+
+def duplicates(value: Any) -> Iterator[str]:
+    """Entries anywhere in *value* that have the key of an earlier one in their list."""
+    if isinstance(value, dict):
+        for name, inner in value.items():
+            if name in LIST_KEYS and isinstance(inner, list):
+                keys = [tuple(map(entry.get, LIST_KEYS[name])) for entry in inner if isinstance(entry, dict)]
+                yield from (f"{name}: {key}" for key, count in Counter(keys).items() if count > 1 and any(key))
+            yield from duplicates(inner)
+    elif isinstance(value, list):
+        for inner in value:
+            yield from duplicates(inner)
 
 
 def render(**values: Any) -> list[Manifest]:

@@ -60,11 +60,11 @@ class Cluster(ApiServer):
         folders = ("HELM_CACHE_HOME", "HELM_CONFIG_HOME", "HELM_DATA_HOME", "KUBECACHEDIR")
         return dict.fromkeys(folders, str(self.home / "helm")) | {"HELM_MAX_HISTORY": "2"} | GO_ENVIRONMENT
 
-    def helm(self, verb: str, *words: str, check: bool = True, validate: bool = False) -> str:
+    def helm(self, verb: str, *words: str, check: bool = True, validate: bool = False, program: Path | None = None) -> str:
         """*validate*: by the API server's schemas. That takes longer than all the rest, so one install of all does it."""
         if verb in ("install", "upgrade") and not validate:
             words = ("--disable-openapi-validation", *words)
-        argv = [helm(), "--kubeconfig", str(self.kubeconfig), "-n", "kube-system", verb, *words]
+        argv = [str(program or helm()), "--kubeconfig", str(self.kubeconfig), "-n", "kube-system", verb, *words]
         done = subprocess.run(argv, capture_output=True, text=True, env=self.environment(), check=False)
         assert not check or done.returncode == 0, done.stderr
         return done.stdout + done.stderr

@@ -6,6 +6,7 @@ import hashlib
 import io
 import os
 import ssl
+import sys
 import tarfile
 from collections.abc import Iterator
 from dataclasses import replace
@@ -19,7 +20,7 @@ import pytest
 from ovnloom.sandbox import conda, golang, oci, supply
 from ovnloom.sandbox.command import run
 from ovnloom.sandbox.download import NotPublished
-from ovnloom.sandbox.paths import Cache
+from ovnloom.sandbox.paths import CHECKOUT, Cache
 from ovnloom.sandbox.supply import Origin
 from tests.sandbox.test_download import Quiet, module, program
 
@@ -65,6 +66,13 @@ def test_packages_have_all_programs_of_their_module() -> None:
     modules = {one.name: one for one in (*golang.modules(), golang.kubeadm(), golang.helm3())}
     for (_, name), packages in conda.PACKAGES.items():
         assert sorted(program for package in packages for program in package.programs) == sorted(modules[name].programs)
+
+
+def test_up_needs_no_library_of_the_product() -> None:
+    """`./loom up` installs only what is imported here, and the compiler."""
+    script = "import rattler, rich.progress, typer, sys; had = {*sys.modules}; import ovnloom.sandbox.cli; print(*{*sys.modules} - had)"
+    imported = {name.partition(".")[0] for name in run([sys.executable, "-c", script], cwd=CHECKOUT).split()}
+    assert imported - sys.stdlib_module_names <= {"ovnloom", "rattler", "rich", "typer"}
 
 
 @pytest.fixture

@@ -13,6 +13,7 @@ from ovnloom.sandbox.paths import CHECKOUT
 from ovnloom.sandbox.plan import Plan, load_plan
 from ovnloom.sandbox.ready import until
 from tests.conventions.repository import blocks
+from tests.packaging.chart import UNVALIDATED_HELM, helm3
 from tests.sandbox.test_life import finish, loom, plan, pytestmark
 
 __all__ = ["plan", "pytestmark"]
@@ -50,20 +51,24 @@ def ledger(bed: Plan) -> list[list[str]]:
 
 
 def test_it_goes_and_comes_again(bed: Plan) -> None:
-    """What docs/uninstall.md says, done."""
+    """What docs/uninstall.md says, done: first with Helm 4, then with Helm 3."""
     uninstall, new_wires, everything = blocks((CHECKOUT / "docs/uninstall.md").read_text(), "sh")
+    upgrade = blocks((CHECKOUT / "docs/upgrade.md").read_text(), "sh")[0].partition("#")[0] + "--wait"
+    with_helm_3 = f"PATH={helm3().parent}:$PATH\n"
 
     def shell(block: str) -> str:
-        return run(in_lan(bed, "bash", "-euo", "pipefail", "-c", block), env=kubernetes_environment(bed))
+        argv = in_lan(bed, "bash", "-euo", "pipefail", "-c", UNVALIDATED_HELM + block)
+        return run(argv, env=kubernetes_environment(bed), cwd=CHECKOUT)
 
     assert "br-int" in links(bed, "node1")
+    assert "STATUS: deployed" in shell(upgrade), "nothing of ours writes a field that Helm 4 owns"
     before = ledger(bed)
     assert "uninstalled" in shell(uninstall)
     assert [links(bed, node) for node in bed.nodes] == [{"lo", "eth0", "eth1", "eth2"}]
     kinds = "pod,daemonset,deployment,job,service,configmap,secret,serviceaccount,role,rolebinding"
     until(lambda: "ovn" not in kubectl(bed, "-n", install.NAMESPACE, "get", kinds, "-o", "name"), "the end of all objects", 30)
 
-    install.helm(bed)
+    shell(f"{with_helm_3}helm install ovnloom deploy/chart -n kube-system -f {bed.folder}/values.yaml")
     install.wait_nodes(bed)
     until(lambda: ledger(bed) == before, "the same addresses as before", 120)
     shell(new_wires)
@@ -73,7 +78,8 @@ def test_it_goes_and_comes_again(bed: Plan) -> None:
 
     kubectl(bed, "apply", "-f", "-", stdin=NETWORK)
     until(lambda: kubectl(bed, "get", "provider-network", "net1", "-o", "jsonpath={.metadata.finalizers}"), "a finalizer", 30)
-    shell(uninstall)
+    assert "STATUS: deployed" in shell(with_helm_3 + upgrade)
+    shell(with_helm_3 + uninstall)
     shell(everything)
     assert "kubeovn" not in kubectl(bed, "get", "crds", "-o", "name")
     assert "ovn.kubernetes.io/" not in kubectl(bed, "get", "nodes,namespaces", "-o", "json")
