@@ -54,7 +54,7 @@ PACKAGES = {
             "linux-64/kubernetes-helm-4.2.0-h519d9b9_0.conda", "3ffe57d53a8e727ac8c896efad0c2cd334bda2aa9d79332a0b63beccbbff693b", ("helm",)
         ),
     ),
-    # Old, but it reads EndpointSlices v1 and passes the DNS specs. Building a recent one would double the time of the first `up`.
+    # Old, but it reads EndpointSlices v1 and both IP families. Building a recent one would add minutes to the first `up`.
     ("amd64", "coredns"): (
         Package(
             "linux-64/coredns-1.8.4-ha8f183a_0.tar.bz2", "c08a38880c25d4e5ac2be81f308530d3be55a25b7ee6cbeea67552a449273c7e", ("coredns",)
