@@ -67,9 +67,11 @@ def test_a_broken_image_loses_nothing(node: SwitchNode, program: str) -> None:
 
 @pytest.mark.on_demand
 def test_the_upgrade_from_the_released_version_loses_nothing(node: SwitchNode) -> None:
-    node.owner.end()
-    released = node.start(released=True)
-    wait_for(lambda: released.runs_all() and node.healthy() and node.reaches_other_pod())
+    with traffic(node) as lost:
+        node.owner.end()
+        released = node.start(released=True)
+        wait_for(lambda: released.runs_all() and node.healthy() and node.reaches_other_pod())
+    assert lost.pings > 0  # that version empties the datapath, and the count shows it
     with traffic(node) as lost:
         node.start().wait_started()
         released.kill()
