@@ -93,7 +93,7 @@ def helm(plan: Plan, *values: Path) -> None:
     """Installs the chart with the bed's values, and *values* over them. Raises ``CommandFailed`` with Helm's words."""
     own = plan.folder / "values.yaml"
     own.write_text(bed_values(plan))
-    argv = [str(plan.bin / "helm"), "upgrade", "--install", RELEASE, str(CHART), "-n", NAMESPACE, UNCHECKED]
+    argv = [str(plan.bin / "helm"), "upgrade", "--install", RELEASE, str(CHART), "-n", NAMESPACE, UNCHECKED, "--force-conflicts"]
     argv += [word for file in (own, *values) for word in ("-f", str(file))]
     home = {f"HELM_{kind}_HOME": str(plan.folder / "helm") for kind in ("CACHE", "CONFIG", "DATA")}
     run(in_lan(plan, *argv), env=kubernetes_environment(plan) | home)

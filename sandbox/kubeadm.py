@@ -85,7 +85,8 @@ def archives(cache: Cache, program: Path) -> list[Path]:
             short = name.rpartition("/")[2].partition(":")[0]
             below = node_root() if short in ("kube-proxy", "etcd") else None  # for iptables and for libc
             made.append(folder / f"{short}.tar")
-            images.write_archive(cache, Support(short, name, partial(fill, short), below), made[-1])
+            image = images.recent_coredns(name) if short == "coredns" else Support(short, name, partial(fill, short), below)
+            images.write_archive(cache, image, made[-1])
     return made
 
 
@@ -116,7 +117,7 @@ def prepare(plan: Plan, program: Path, archives: list[Path], node: str) -> Machi
         shutil.copy2(program, shared)
         container.execute(machine, ["cp", f"/images/{Path(shared).name}/kubeadm", "/sbin/"])
     for archive in archives:
-        if node == plan.nodes[0] or archive.stem == "kube-proxy":
+        if node == plan.nodes[0] or archive.stem in ("kube-proxy", "coredns"):
             store.import_archive(machine, archive)
     if not machine.guest:
         container.launch(machine, ["sh", "-c", KUBELET], "kubelet")
