@@ -43,7 +43,7 @@ from ovnloom.agent.request import (
     WantedRoute,
 )
 from ovnloom.agent.undo import Undo
-from ovnloom.agent.uplink.rows import BRIDGE_MAPPINGS
+from ovnloom.agent.uplink.database import BRIDGE_MAPPINGS
 from ovnloom.agent.veth import PodInterface, host_end
 from ovnloom.core.attachments import is_selected
 from ovnloom.core.desired.host import BRIDGE, Route

@@ -48,9 +48,9 @@ async def check(vlan: Vlan, mac: str, addresses: Sequence[str], gateways: Sequen
     """
     with _listening(vlan) as (link, answers):
         own: bytes = link.getsockname()[4]  # the bridge's MAC
-        began, asked = asyncio.get_running_loop().time(), 0
+        asked = 0
         while asked < QUESTIONS or any(gateway not in answers for gateway in gateways):
-            if asyncio.get_running_loop().time() - began > GATEWAY_PATIENCE:
+            if asked * PAUSE > GATEWAY_PATIENCE:  # not by the clock: a starved agent has not listened all that time
                 silent = ", ".join(gateway for gateway in gateways if gateway not in answers)
                 raise CniError(
                     TRY_AGAIN,

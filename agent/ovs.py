@@ -138,7 +138,7 @@ class SwitchError(RuntimeError):
 class Switch:
     """The local switch. Use it only in the event loop."""
 
-    def __init__(self, endpoint: str, *, timeout: float = 10.0) -> None:
+    def __init__(self, endpoint: str, *, timeout: float = 60.0) -> None:
         self.endpoint, self.timeout = endpoint, timeout
         self.connected = False
         self.external_ids: Mapping[str, str] = {}

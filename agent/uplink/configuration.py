@@ -70,6 +70,16 @@ class Configuration:
         return all(_is_leased(message) or _is_link_local(message) for message in self.addresses)
 
     @property
+    def leases(self) -> tuple[Address, ...]:
+        """The addresses from an IPv4 DHCP client."""
+        return tuple(address_of(message) for message in self.addresses if _is_leased(message))
+
+    @property
+    def without_expiry(self) -> Configuration:
+        """With routes that do not expire."""
+        return replace(self, routes=tuple(route.without(_RTA_EXPIRES) for route in self.routes))
+
+    @property
     def gateways(self) -> tuple[Address, ...]:
         """The next hops of the default routes."""
         defaults = [route for route in self.routes if not route.header[1] and _table(route) == _MAIN]
@@ -104,6 +114,17 @@ def read(netlink: Netlink, device: Device) -> Configuration:
         ),
         tuple(_portable_neighbour(message) for message in neighbours if message.get(NDA_LLADDR) and _state(message) & _RESOLVED_STATES),
     )
+
+
+def missing_addresses(wanted: Configuration, present: Configuration) -> list[Address]:
+    has = {address_of(message) for message in present.addresses}
+    return [address_of(message) for message in wanted.addresses if address_of(message) not in has and not _is_link_local(message)]
+
+
+def has_dhcpv6_lease(netlink: Netlink, device: Device) -> bool:
+    """Whether *device* has a single IPv6 address (/128) with a lifetime."""
+    single = [one for one in netlink.dump(GET_ADDRESS, bytes(8)) if _index(one, 4) == device.index and one.header[1] == 128]
+    return any(number(address.get(IFA_CACHEINFO)[4:8]) != _FOREVER for address in single)
 
 
 def additions(configuration: Configuration, target: int) -> Iterator[Request]:
@@ -161,16 +182,24 @@ def lease_changes(nic: Configuration, bridge: Configuration, target: int) -> Ite
     yield from additions(Configuration(tuple(addresses), tuple(routes), bridge.neighbours), target)
 
 
-def move(netlink: Netlink, configuration: Configuration, source: int, target: int, first: Iterable[Request] = ()) -> list[str]:
+def move(
+    netlink: Netlink,
+    configuration: Configuration,
+    source: int,
+    target: int,
+    first: Iterable[Request] = (),
+    then: Iterable[Request] = (),
+    last: Iterable[Request] = (),
+) -> list[str]:
     """Returns a message for each request that the kernel refused. Addresses and routes are on at least one device at all times.
 
-    The requests in *first* go before the others, in the same system call.
+    The requests *first*, *then* and *last* go before, between and after the additions and removals, in the same system call.
     """
-    requests = [*first, *additions(configuration, target), *removals(configuration, source)]
+    requests = [*first, *additions(configuration, target), *then, *removals(configuration, source)]
     # IPv6 multipath routes come last: the kernel would merge the next hops of both devices into one route, and refuse those that it has
     ipv6_routes = [request for request in requests if request.kind == NEW_ROUTE and request.message.header[0] == socket.AF_INET6]
     multipath = [request for request in ipv6_routes if request.message.get(RTA_MULTIPATH)]
-    ordered = [request for request in requests if request not in multipath] + multipath
+    ordered = [request for request in requests if request not in multipath] + multipath + list(last)
     return [f"{describe(request.message, request.kind)}: {error.strerror}" for request, error in real_errors(netlink.send(ordered))]
 
 
@@ -185,6 +214,8 @@ def describe(message: Message, kind: int) -> str:
         return f"address {address_of(message)}/{message.header[1]}"
     if kind == NEW_NEIGHBOUR:
         return f"neighbour {ipaddress.ip_address(message.get(NDA_DST))}"
+    if kind not in (NEW_ROUTE, DELETE_ROUTE):
+        return "the device or its tc filters"
     destination = message.get(RTA_DST)
     gateway = _gateway(message)
     prefix = f"{ipaddress.ip_address(destination)}/{message.header[1]}" if destination else "default"

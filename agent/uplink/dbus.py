@@ -1,23 +1,27 @@
 """A minimal client of the system bus (D-Bus Specification), for calls to the host's services. Blocking.
 
-It opens a connection for each call, and supports the types ``b i u y s o g v``, arrays and structs.
+It opens a connection for each call, and supports the types ``b i u y s o g v``, arrays, structs and dictionaries, which are lists of pairs.
 """
 
 from __future__ import annotations
 
 import os
+import select
 import socket
 import struct
-from collections.abc import Iterator
+import time
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
 from pathlib import Path
 from typing import Any
 
 BUS = Path("/run/dbus/system_bus_socket")
-TIMEOUT = 5.0  # seconds for an answer
+TIMEOUT = 60.0  # seconds for an answer. Only a hung service takes them: the bus answers for one that is gone
 _CALL, _RETURN, _ERROR = 1, 2, 3
 _PATH, _INTERFACE, _MEMBER, _ERROR_NAME, _REPLY_TO, _DESTINATION, _SIGNATURE = 1, 2, 3, 4, 5, 6, 8
 _FIXED = {"y": "B", "b": "I", "i": "i", "u": "I"}
-_ALIGNMENT = {"y": 1, "g": 1, "v": 1, "(": 8}  # others: 4
+_BUS_NAME, _PROPERTIES = "org.freedesktop.DBus", "org.freedesktop.DBus.Properties"
+_ALIGNMENT = {"y": 1, "g": 1, "v": 1, "(": 8, "{": 8}  # others: 4
 
 
 class BusError(OSError):
@@ -26,6 +30,12 @@ class BusError(OSError):
 
 def call(service: str, path: str, interface: str, member: str, signature: str = "", *arguments: Any) -> list[Any]:
     """What the method returns. Raises ``BusError``."""
+    with _connection() as bus:
+        return _exchange(bus, 2, message(2, service, path, interface, member, signature, arguments))
+
+
+@contextmanager
+def _connection() -> Iterator[socket.socket]:
     try:
         with socket.socket(socket.AF_UNIX) as bus:
             bus.settimeout(TIMEOUT)
@@ -34,13 +44,45 @@ def call(service: str, path: str, interface: str, member: str, signature: str = 
             if not bus.recv(1024).startswith(b"OK"):
                 raise BusError(f"the bus at {BUS} refuses this program")
             bus.sendall(b"BEGIN\r\n")
-            name = "org.freedesktop.DBus"
-            _exchange(bus, 1, message(1, name, "/org/freedesktop/DBus", name, "Hello", "", ()))
-            return _exchange(bus, 2, message(2, service, path, interface, member, signature, arguments))
+            _exchange(bus, 1, message(1, _BUS_NAME, "/org/freedesktop/DBus", _BUS_NAME, "Hello", "", ()))
+            yield bus
     except BusError:
         raise
     except OSError as error:
         raise BusError(f"{BUS}: {error}") from error
+
+
+def runs(service: str) -> bool:
+    """Does not start the service, as a call to it may. Raises ``BusError``."""
+    try:
+        return BUS.exists() and bool(call(_BUS_NAME, "/org/freedesktop/DBus", _BUS_NAME, "NameHasOwner", "s", service)[0])
+    except BusError as error:
+        if isinstance(error.__cause__, ConnectionRefusedError):  # the socket of a bus that has ended
+            return False
+        raise
+
+
+def get(service: str, path: str, interface: str, name: str) -> Any:
+    """The value of a property. Raises ``BusError``."""
+    return call(service, path, _PROPERTIES, "Get", "ss", interface, name)[0]
+
+
+def put(service: str, path: str, interface: str, name: str, value: tuple[str, Any]) -> None:
+    """Sets a property to (type, value). Raises ``BusError``."""
+    call(service, path, _PROPERTIES, "Set", "ssv", interface, name, value)
+
+
+def wait_until(service: str, done: Callable[[], bool], seconds: float) -> bool:
+    """Calls *done* after each signal of *service*. Returns false when *seconds* have been spent waiting. Raises ``BusError``."""
+    with _connection() as bus:
+        match = (f"type='signal',sender='{service}'",)
+        _exchange(bus, 2, message(2, _BUS_NAME, "/org/freedesktop/DBus", _BUS_NAME, "AddMatch", "s", match))
+        while not done():
+            began = time.monotonic()
+            if seconds <= 0 or not select.select([bus], [], [], seconds)[0] or not bus.recv(1 << 20):
+                return done()
+            seconds -= time.monotonic() - began
+    return True
 
 
 def message(serial: int, service: str, path: str, interface: str, member: str, signature: str, arguments: tuple[Any, ...]) -> bytes:
@@ -83,7 +125,7 @@ def types(signature: str) -> Iterator[str]:
     """The complete types of a signature: ``ia(iay)`` -> ``i``, ``a(iay)``."""
     start = depth = 0
     for offset, letter in enumerate(signature):
-        depth += {"(": 1, ")": -1}.get(letter, 0)
+        depth += {"(": 1, "{": 1, ")": -1, "}": -1}.get(letter, 0)
         if not depth and letter != "a":
             yield signature[start : offset + 1]
             start = offset + 1
@@ -101,7 +143,7 @@ def _write(out: bytearray, kind: str, value: Any) -> None:
     elif kind == "v":  # given as (type, value)
         _write(out, "g", value[0])
         _write(out, *value)
-    elif kind[0] == "(":
+    elif kind[0] in "({":
         for member_type, part in zip(types(kind[1:-1]), value, strict=True):
             _write(out, member_type, part)
     else:
@@ -133,7 +175,7 @@ class _Reader:
             return self._take(length + 1)[:-1].decode()
         if kind == "v":
             return self.read(self.read("g"))
-        if kind[0] == "(":
+        if kind[0] in "({":
             return tuple(self.read(member_type) for member_type in types(kind[1:-1]))
         (length,) = struct.unpack("<I", self._take(4))
         self._take(-self._offset % _ALIGNMENT.get(kind[1], 4))

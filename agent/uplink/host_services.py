@@ -1,87 +1,173 @@
-"""Tells the host's network services to ignore a NIC, if they run. Blocking.
+"""Takes a NIC from the host's network services, if they run, and hands it back. Blocking.
 
-NetworkManager and systemd-networkd would configure the NIC again after a link flap or a restart. The agent then moves the addresses to the
-bridge, but it may not be running at that moment. These settings last until the host reboots.
+NetworkManager and systemd-networkd would configure the NIC again after a link flap or a restart, so they are told to ignore it until the
+host reboots. They then undo what they have set up: routing rules, name servers, the DHCP lease, a cloned MAC and the MTU. This module keeps
+these, or puts a warning into the note.
 """
 
 from __future__ import annotations
 
-from collections.abc import Callable
-from pathlib import Path
-from typing import Any, TypeAlias
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager, suppress
+from dataclasses import replace
+from functools import partial
 
-from ovnloom.agent.uplink import dbus
-from ovnloom.agent.uplink.dbus import BusError
+from ovnloom.agent.uplink import configuration, dbus, device, dhcp, network_manager, networkd, rules
+from ovnloom.agent.uplink.network_manager import ACTIVATED, DISCONNECTED, UNMANAGED
 from ovnloom.agent.uplink.note import TakeoverNote
+from ovnloom.agent.uplink.rtnetlink import Device, Netlink
 
-NETWORKD_FILES = Path("/run/systemd/network")
-_NM, _NETWORKD, _RESOLVED = "org.freedesktop.NetworkManager", "org.freedesktop.network1", "org.freedesktop.resolve1"
-_PROPERTIES = "org.freedesktop.DBus.Properties"
-OnFailure: TypeAlias = Callable[[str, OSError], None]  # gets what was attempted, and the error
-
-
-def unmanage(note: TakeoverNote, bridge: int, on_failure: OnFailure) -> bool:
-    """Returns whether NetworkManager managed the NIC until now. *bridge* is the index of the device that has its addresses."""
-    if not dbus.BUS.exists():
-        return False
-    _try(on_failure, _copy_name_servers, note.ifindex, bridge)
-    if not note.names_exchanged:  # otherwise the bridge has the NIC's name, and systemd-networkd should configure it
-        _try(on_failure, _tell_networkd, note, True)
-    return bool(_try(on_failure, _tell_network_manager, note.port_name, False))
+SETTLE = 20.0  # seconds that a service gets to configure a NIC; one without a carrier or a DHCP server never finishes
+_BUSY = ("pending", "initialized", "configuring")  # states of systemd-networkd
 
 
-def manage_again(note: TakeoverNote, on_failure: OnFailure) -> None:
-    """Undoes ``unmanage``."""
-    if _networkd_file(note).exists():
-        _try(on_failure, _tell_networkd, note, False)
-    if note.managed_by_network_manager:
-        _try(on_failure, _tell_network_manager, note.nic, True)
+def wait_until_configured(nic: Device) -> None:
+    """Returns when no service is in the middle of configuring *nic*, as after a boot or a give-back. Raises ``OSError``."""
+    if nic.carrier and dbus.runs(networkd.SERVICE):
+        dbus.wait_until(networkd.SERVICE, lambda: networkd.state(nic.index) not in _BUSY, SETTLE)
+    if nic.carrier and (path := network_manager.device(nic.name)):
+        dbus.wait_until(network_manager.SERVICE, lambda: not DISCONNECTED < network_manager.state(path) < ACTIVATED, SETTLE)
 
 
-def _try(on_failure: OnFailure, job: Any, *arguments: Any) -> Any:
-    """Calls *job*, and returns ``None`` if it fails. A failure is reported, unless the service is just not running."""
-    try:
-        return job(*arguments)
-    except OSError as error:
-        not_running = isinstance(error, BusError) and ("ServiceUnknown" in str(error) or "NameHasNoOwner" in str(error))
-        if not not_running:
-            on_failure(job.__name__.strip("_"), error)
-        return None
+def inspect(note: TakeoverNote) -> TakeoverNote:
+    """*note* with what the services do for the NIC and its VLAN interfaces. It changes nothing. Raises ``OSError``."""
+    note = replace(_with_network_manager(note, note.nic), networkd_runs=dbus.runs(networkd.SERVICE))
+    warnings = list[str]()
+    if note.configuration.leases:
+        note = replace(note, dhcp_options=_dhcp_identity(note, warnings).hex())
+    with Netlink() as netlink:
+        nic = device.by_index(netlink.devices(), note.ifindex)
+        if nic and is_managed(note) and configuration.has_dhcpv6_lease(netlink, nic):
+            warnings.append(f"nobody renews the DHCPv6 lease of {note.nic}: reserve the address at the server")
+    vlan_notes = tuple(inspect(vlan_note) for vlan_note in note.vlan_notes)
+    return replace(note, vlan_notes=vlan_notes, warnings=(*warnings, *(text for one in vlan_notes for text in one.warnings)))
 
 
-def _tell_network_manager(nic: str, managed: bool) -> bool:
-    """Returns whether it managed the NIC before."""
-    [path] = dbus.call(_NM, "/org/freedesktop/NetworkManager", _NM, "GetDeviceByIpIface", "s", nic)
-    [was_managed] = dbus.call(_NM, path, _PROPERTIES, "Get", "ss", f"{_NM}.Device", "Managed")
-    if bool(was_managed) != managed:
-        dbus.call(_NM, path, _PROPERTIES, "Set", "ssv", f"{_NM}.Device", "Managed", ("b", managed))
-    return bool(was_managed)
+def is_managed(note: TakeoverNote) -> bool:
+    """Whether a service manages the NIC now. Raises ``OSError``."""
+    return note.managed_by_network_manager or (note.networkd_runs and networkd.state(note.ifindex) != "unmanaged")
 
 
-def _networkd_file(note: TakeoverNote) -> Path:
-    return NETWORKD_FILES / f"00-ovnloom-{note.network}.network"
+def _with_network_manager(note: TakeoverNote, name: str) -> TakeoverNote:
+    if (path := network_manager.device(name)) and network_manager.state(path) > UNMANAGED:
+        return replace(note, managed_by_network_manager=True, connection=network_manager.connection(path))
+    return note
 
 
-def _tell_networkd(note: TakeoverNote, unmanaged: bool) -> None:
-    """Writes or removes a ``.network`` file under ``/run`` that takes precedence over the host's own."""
-    file = _networkd_file(note)
-    if unmanaged:
-        name = "org.freedesktop.DBus"
-        dbus.call(name, "/org/freedesktop/DBus", name, "GetNameOwner", "s", _NETWORKD)  # raises if it does not run
-        comment = f"# Written by ovnloom, valid until the next boot: {note.bridge} has the addresses of {note.nic}."
-        file.write_text(f"{comment}\n[Match]\nName={note.nic} {note.bridge}\n\n[Link]\nUnmanaged=yes\n")
-        file.chmod(0o644)
+def _dhcp_identity(note: TakeoverNote, warnings: list[str]) -> bytes:
+    """Empty if the lease is not a service's: other clients keep running."""
+    if note.managed_by_network_manager and (options := network_manager.dhcp_options(network_manager.device(note.nic))):
+        with suppress(ValueError):
+            client_id = options.get("dhcp_client_identifier") or f"01:{note.mac}"  # its default
+            return dhcp.identity(bytes.fromhex(client_id.replace(":", "")), options.get("host_name", ""))
+    elif not note.networkd_runs or networkd.state(note.ifindex) == "unmanaged":
+        return b""
     else:
-        file.unlink()
-    dbus.call(_NETWORKD, "/org/freedesktop/network1", f"{_NETWORKD}.Manager", "Reload")
+        with suppress(OSError):
+            if identity := dhcp.overhear_identity(note.nic, partial(networkd.renew, note.ifindex)):
+                return identity
+    warnings.append(f"nobody renews the DHCP lease of {note.nic}, whose client ID is unknown: reserve the address at the server")
+    return b""
 
 
-def _copy_name_servers(nic: int, bridge: int) -> None:
-    """systemd-resolved uses the name servers of a device only while that has an address."""
-    manager = ("/org/freedesktop/resolve1", f"{_RESOLVED}.Manager")
-    [link] = dbus.call(_RESOLVED, *manager, "GetLink", "i", nic)
-    [servers] = dbus.call(_RESOLVED, link, _PROPERTIES, "Get", "ss", f"{_RESOLVED}.Link", "DNS")
-    [domains] = dbus.call(_RESOLVED, link, _PROPERTIES, "Get", "ss", f"{_RESOLVED}.Link", "Domains")
-    if servers:
-        dbus.call(_RESOLVED, *manager, "SetLinkDNS", "ia(iay)", bridge, servers)
-        dbus.call(_RESOLVED, *manager, "SetLinkDomains", "ia(sb)", bridge, domains)
+def ignore_new_devices(note: TakeoverNote) -> None:
+    """A ``.network`` file that matches by type or MAC would apply to the bridge too. Raises ``OSError``."""
+    if note.networkd_runs:
+        networkd.ignore(note.network, [name for name in _names(note) if name not in [one.nic for one in (note, *note.vlan_notes)]])
+
+
+def _names(note: TakeoverNote) -> list[str]:
+    return [note.stand_in, *(name for one in (note, *note.vlan_notes) for name in (one.nic, one.port_name, one.bridge))]
+
+
+def keep_name_servers(note: TakeoverNote, source: int, target: int) -> TakeoverNote:
+    """Call it before the addresses move from the device *source* to *target*."""
+    warnings = list(note.warnings)
+    with _warning(warnings, f"systemd-resolved has lost the name servers of {note.nic}", "set DNS= in resolved.conf"):
+        networkd.copy_name_servers(source, target)
+    return replace(note, warnings=tuple(warnings))
+
+
+def release_vlan(note: TakeoverNote, vlan_note: TakeoverNote) -> TakeoverNote:
+    """Call it before the VLAN interface is deleted: the services forget its name servers then."""
+    warnings = list(note.warnings)
+    if path := network_manager.device(vlan_note.nic) if vlan_note.managed_by_network_manager else "":
+        _keep_resolv_conf(vlan_note, path, warnings)
+    return replace(note, warnings=tuple(warnings))
+
+
+def unmanage(
+    note: TakeoverNote, holder: int, report: Callable[[str], None], save: Callable[[TakeoverNote], None] = lambda note: None
+) -> TakeoverNote:
+    """Tells the services to let go of the NIC, whose addresses the device *holder* has. Returns the note that undoes it.
+
+    *save* gets such a note before anything is changed, and *report* each new warning. Raises ``OSError``.
+    """
+    with Netlink() as netlink:
+        nic = device.by_index(netlink.devices(), note.ifindex)
+    if nic is None:
+        return note
+    note = replace(_with_network_manager(note, nic.name), networkd_runs=note.networkd_runs or dbus.runs(networkd.SERVICE))
+    if not note.has_service:
+        return note
+    save(note := rules.noted(note, of_services=True))
+    rules.add_copies(note)
+    warnings = list[str]()
+    if is_managed(note):
+        with _warning(warnings, f"the DHCP lease of {note.nic} may have been released", "reserve the address at the server"):
+            device.drop_dhcp(note.network, (nic.index, holder))
+    if note.networkd_runs:
+        networkd.ignore(note.network, _names(note))
+        if not dbus.wait_until(networkd.SERVICE, lambda: networkd.state(nic.index) == "unmanaged", dbus.TIMEOUT):
+            raise OSError(
+                f"systemd-networkd still manages {nic.name}: give its file a name that sorts after {networkd.file_of(note.network).name}"
+            )
+    if note.managed_by_network_manager and (path := network_manager.device(nic.name)):
+        _keep_resolv_conf(note, path, warnings)
+        network_manager.set_managed(path, False)
+        if not dbus.wait_until(network_manager.SERVICE, lambda: network_manager.state(path) <= UNMANAGED, dbus.TIMEOUT):
+            raise OSError(f"NetworkManager still manages {nic.name}: see its log")
+        with Netlink() as netlink, _warning(warnings, f"{nic.name} has lost its MAC or MTU", "set them outside of NetworkManager"):
+            device.restore_link(netlink, device.by_index(netlink.devices(), nic.index) or nic, nic.mac, nic.mtu)
+    for warning in warnings:
+        report(warning)
+    return replace(rules.remove_needless_copies(note), warnings=(*note.warnings, *warnings))
+
+
+def _keep_resolv_conf(note: TakeoverNote, path: str, warnings: list[str]) -> None:
+    with _warning(
+        warnings, f"NetworkManager will forget the name servers of {note.nic}", "set them in [global-dns-domain-*] of its configuration"
+    ):
+        network_manager.keep_name_servers(path, note.ifindex)
+
+
+def manage_again(note: TakeoverNote) -> None:
+    """Undoes ``unmanage``, however far that got. Raises ``OSError`` if it has to be repeated, as where the host's bus is not mounted."""
+    if note.has_service and not dbus.BUS.exists():
+        raise OSError("there is no D-Bus here")
+    if (note.networkd_runs or networkd.file_of(note.network).exists()) and networkd.stop_ignoring(note.network):
+        networkd.state(note.ifindex)  # older versions answer before they have looked at their links again
+    for one in (note, *note.vlan_notes):
+        if one.managed_by_network_manager and dbus.runs(network_manager.SERVICE):
+            if path := network_manager.device(one.nic):
+                _activate(path, one.connection)
+            network_manager.forget_name_servers(one.ifindex)
+
+
+def _activate(path: str, connection: str) -> None:
+    """NetworkManager may take a device that has addresses for somebody else's, and then runs no DHCP client."""
+    if network_manager.state(path) <= UNMANAGED:
+        network_manager.set_managed(path, True)
+    available = dbus.wait_until(network_manager.SERVICE, lambda: network_manager.state(path) >= DISCONNECTED, SETTLE)
+    if available and connection:
+        if network_manager.connection(path) != connection:
+            network_manager.activate(connection, path)
+        dbus.wait_until(network_manager.SERVICE, lambda: network_manager.state(path) == ACTIVATED, SETTLE)
+
+
+@contextmanager
+def _warning(warnings: list[str], consequence: str, fix: str) -> Iterator[None]:
+    try:
+        yield
+    except OSError as error:
+        warnings.append(f"{consequence} ({error}): {fix}")

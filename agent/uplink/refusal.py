@@ -12,6 +12,7 @@ from ovnloom.core.desired.host import BRIDGE
 from ovnloom.core.desired.host_uplink import Uplink
 
 LONGEST_NAME = 15  # characters of the name of a network device
+_STACKED_KINDS = {"macvlan", "macvtap", "ipvlan", "ipvtap"}
 _SWITCH_DEVICE_KINDS = {"geneve", "vxlan", "openvswitch", "tun"}
 
 
@@ -45,6 +46,14 @@ def check(uplink: Uplink, devices: Iterable[Device], switch: Switch, notes: Iter
     if switch.userspace and (left_behind := sorted(link.name for link in vlan.of_nic(devices, nic) if link not in moving)):
         message = f"{', '.join(left_behind)} of the node would get no packets any more: set spec.preserveVlanInterfaces, or remove them"
         raise Refused(f"{nic.name} has VLANs, and the switch works in userspace: {message}")
+    for link in devices:
+        if link in moving and link.master:
+            raise Refused(f"{link.name} is a member of a bridge or bond, so it cannot become a port: leave it out of spec.vlanInterfaces")
+        stacked = link.kind in _STACKED_KINDS and link not in moving
+        if stacked and (below := next((one for one in (*moving, *([] if switch.userspace else [nic])) if one.index == link.parent), None)):
+            raise Refused(
+                f"{below.name} carries the {link.kind} device {link.name}, which would get no packets: remove it, or name another NIC"
+            )
     return nic
 
 

@@ -7,9 +7,9 @@ from collections.abc import Iterable, Mapping
 from typing import Any
 
 from ovnloom.agent import ovs
+from ovnloom.agent.uplink.database import BRIDGE_MAPPINGS, MAC_MAPPINGS, with_entry
 from ovnloom.core.desired.host_uplink import Uplink
 
-BRIDGE_MAPPINGS, MAC_MAPPINGS = "ovn-bridge-mappings", "ovn-chassis-mac-mappings"  # ovn-controller(8)
 NETWORK = "ovnloom-network"  # key in a bridge's external_ids: marks it as ours, and names its network
 _VENDOR = {"vendor": "kube-ovn"}
 
@@ -64,23 +64,11 @@ def set_trunks(nic: str, trunks: Iterable[int]) -> list[ovs.Operation]:
 
 
 def map_network(external_ids: Mapping[str, str], network: str, bridge: str) -> list[ovs.Operation]:
-    """Maps *network* to *bridge* for ovn-controller, or removes the mapping if *bridge* is empty. Other networks stay."""
-    mac = derived_mac(external_ids, network)
-    changed = {}
-    for key, value in ((BRIDGE_MAPPINGS, bridge), (MAC_MAPPINGS, mac if bridge else "")):
-        before = external_ids.get(key, "")
-        if (after := with_entry(before, network, value)) != before:
-            changed[key] = after
-    emptied = [key for key, value in changed.items() if not value]
-    return [ovs.replace_keys("Open_vSwitch", [], "external_ids", emptied, {k: v for k, v in changed.items() if v})] if changed else []
-
-
-def with_entry(entries: str, name: str, value: str) -> str:
-    """Sets ``name:value`` in the comma-separated *entries*, or removes the entry if *value* is empty."""
-    others = [entry for entry in entries.split(",") if entry and entry.partition(":")[0] != name]
-    if value and f"{name}:{value}" in entries.split(","):
-        return entries
-    return ",".join([*others, f"{name}:{value}"] if value else others)
+    """Maps *network* to *bridge* for ovn-controller. Other networks stay."""
+    values = {BRIDGE_MAPPINGS: bridge, MAC_MAPPINGS: derived_mac(external_ids, network)}
+    wanted = {key: with_entry(external_ids.get(key, ""), network, value) for key, value in values.items()}
+    changed = {key: entries for key, entries in wanted.items() if entries != external_ids.get(key)}
+    return [ovs.set_keys("Open_vSwitch", [], "external_ids", changed)] if changed else []
 
 
 def derived_mac(external_ids: Mapping[str, str], *parts: str) -> str:

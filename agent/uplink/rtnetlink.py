@@ -22,7 +22,7 @@ NEW_ROUTE, DELETE_ROUTE, GET_ROUTE = 24, 25, 26
 NEW_NEIGHBOUR, GET_NEIGHBOUR = 28, 30
 
 _HEADER_SIZES = {NEW_LINK: 16, NEW_ADDRESS: 8, DELETE_ADDRESS: 8, NEW_ROUTE: 12, DELETE_ROUTE: 12, NEW_NEIGHBOUR: 12}  # bytes
-_REQUEST, _ACK, _DUMP, REPLACE, CREATE = 0x1, 0x4, 0x300, 0x100, 0x400
+_REQUEST, _ACK, _DUMP, REPLACE, EXCLUSIVE, CREATE = 0x1, 0x4, 0x300, 0x100, 0x200, 0x400
 _NOOP, _ERROR, _DONE, _INTERRUPTED = 1, 2, 3, 0x10
 _SOL_NETLINK, _CAP_ACK = 270, 10
 _MAX_PACKET = 1 << 17  # bytes in one system call: the socket's buffer takes no more
@@ -75,6 +75,7 @@ class Device:
     parent: int = 0
     vlan_id: int = 0
     alias: str = ""
+    all_multicast: bool = False
 
 
 def parse(kind: int, body: bytes) -> Message:
@@ -106,8 +107,8 @@ def number(value: bytes) -> int:
 class Netlink:
     """Use it in a ``with`` block. It is bound to the network namespace of the thread that created it."""
 
-    def __init__(self) -> None:
-        self._socket = socket.socket(socket.AF_NETLINK, socket.SOCK_RAW | socket.SOCK_CLOEXEC, socket.NETLINK_ROUTE)
+    def __init__(self, protocol: int = socket.NETLINK_ROUTE) -> None:
+        self._socket = socket.socket(socket.AF_NETLINK, socket.SOCK_RAW | socket.SOCK_CLOEXEC, protocol)
         self._socket.setsockopt(_SOL_NETLINK, _CAP_ACK, 1)
         self._socket.bind((0, 0))
 
@@ -128,7 +129,7 @@ class Netlink:
                     break
                 if kind == _ERROR:
                     raise _error(body)
-                answers.append(parse(kind, body))
+                answers.append(Message(body[: len(header)], tuple(attributes(body[len(header) :]))))
             if complete:
                 return answers  # otherwise a change interrupted the dump: repeat it
 
@@ -205,6 +206,7 @@ def _device(message: Message) -> Device:
         parent=number(message.get(IFLA_LINK)),
         vlan_id=number(options.get(VLAN_ID, b"")) if kind == "vlan" else 0,
         alias=_text(message.get(IFLA_IFALIAS)),
+        all_multicast=bool(flags & 0x200),
     )
 
 

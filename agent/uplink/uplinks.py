@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Awaitable, Callable, Iterable, Mapping
+from contextlib import nullcontext
 from dataclasses import replace
 from functools import partial
 from pathlib import Path
@@ -16,7 +17,7 @@ import structlog
 
 from ovnloom.agent import netns, ovs
 from ovnloom.agent.ovs import Switch, SwitchError
-from ovnloom.agent.uplink import configuration, device, give_back, refusal, rows, vlan
+from ovnloom.agent.uplink import configuration, database, device, give_back, lease, networkd, refusal, rows, vlan, vswitchd
 from ovnloom.agent.uplink.note import TakeoverNote, TakeoverNotes
 from ovnloom.agent.uplink.refusal import Refused
 from ovnloom.agent.uplink.rtnetlink import Device, Netlink
@@ -31,7 +32,6 @@ DEBOUNCE = 0.02  # seconds: changes come in bursts
 FIRST_SWITCH_RETRY = 1.0  # seconds before a retry, after the switch failed; it doubles up to RETRY_AFTER
 RETRY_AFTER = 30.0  # seconds before a retry, after a failure that did not cut the node off
 RETRY_AFTER_OUTAGE = 3600.0  # seconds before a retry, after a takeover that cut the node off
-MAX_DISCONNECTED = 10.0  # seconds without the switch's database after which the NICs are given back
 
 
 class _Retry(NamedTuple):
@@ -50,14 +50,17 @@ class Uplinks:
     ) -> None:
         self.reports: dict[str, UplinkReport] = {}
         self.changes = Signal()
-        self._switch, self._notes, self._watch = switch, TakeoverNotes(folder), Watch()
+        self._switch, self._folder, self._notes, self._watch = switch, folder, TakeoverNotes(folder), Watch()
         self._takeover = Takeover(switch, self._notes, self._watch, probe_api, on_step)
         self._wanted: Mapping[str, Uplink] | None = None
         self._taken: dict[str, TakeoverNote] = {}  # the NICs that are taken over, by network
         self._dirty = asyncio.Event()
         self._switch_state: object = None
         self._retries: dict[str, _Retry] = {}  # by network
-        self._disconnected_since: float | None = None
+        self._unreturned: dict[str, float] = {}  # by network: the loop's time at which an incomplete give-back is repeated
+        self._guards: dict[str, asyncio.Task[None]] = {}  # by network: each ends when the switch is lost
+        self._leases: dict[str, dict[str, asyncio.Task[None]]] = {}  # by network and device
+        self._lease_warnings: dict[tuple[str, str], str] = {}  # the same
 
     def want(self, uplinks: Iterable[Uplink]) -> None:
         """Sets the desired uplinks. Until the first call, the existing ones are kept."""
@@ -71,7 +74,6 @@ class Uplinks:
         self._watch.start()
         self._watch.changes.listen(self._dirty.set)
         self._switch.changes.listen(self._switch_changed)
-        self._taken = {note.network: note for note in self._notes}
         self._dirty.set()
         try:
             while True:
@@ -79,11 +81,15 @@ class Uplinks:
                 await self._isolated(self._converge())
         finally:
             self._watch.stop()
+            for network in list(self._guards):
+                self._stop_tasks(network)
 
     async def _isolated(self, job: Awaitable[None]) -> None:
         """Awaits *job*. A failure does not affect other networks, and schedules another pass."""
         try:
             await job
+        except BlockingIOError:  # the switch's start script is giving NICs back
+            asyncio.get_running_loop().call_later(FIRST_SWITCH_RETRY / 4, self._dirty.set)
         except (OSError, SwitchError) as error:
             log.warning("uplink.failed", reason=str(error))
             asyncio.get_running_loop().call_later(1.0, self._dirty.set)
@@ -96,7 +102,7 @@ class Uplinks:
         switch, port_names = self._switch, [note.port_name for note in self._taken.values()]
         bridges = [(bridge.name, bridge.uuid) for bridge in switch.bridges.values()]
         ports = [(switch.ports.get(name), switch.interfaces.get(name)) for name in port_names]
-        mappings = [switch.external_ids.get(key) for key in (rows.BRIDGE_MAPPINGS, rows.MAC_MAPPINGS)]
+        mappings = [switch.external_ids.get(key) for key in (database.BRIDGE_MAPPINGS, database.MAC_MAPPINGS)]
         if (state := (switch.connected, sorted(bridges), ports, mappings)) != self._switch_state:
             self._switch_state = state
             self._dirty.set()
@@ -105,7 +111,7 @@ class Uplinks:
         """Returns after a change, or when a retry is due."""
         now = asyncio.get_running_loop().time()
         deadlines = [retry.due for retry in self._retries.values()]
-        deadlines += [self._disconnected_since + MAX_DISCONNECTED] if self._disconnected_since is not None and self._taken else []
+        deadlines += self._unreturned.values()
         deadlines = [deadline for deadline in deadlines if deadline > now]  # an overdue retry waits for the next change
         try:
             async with asyncio.timeout(min(deadlines) - now if deadlines else None):
@@ -116,9 +122,23 @@ class Uplinks:
         self._dirty.clear()
 
     async def _converge(self) -> None:
-        if not self._switch.connected:
-            return await self._handle_disconnect()
-        self._disconnected_since = None
+        with self._notes.locked() if self._wanted or any(self._notes) else nullcontext():
+            self._taken = {note.network: note for note in self._notes}  # the switch's start script changes them too
+            for network, guard in list(self._guards.items()):
+                if guard.done() and network in self._taken and network not in self._unreturned:
+                    await self._isolated(self._give_up(self._taken[network], "Open vSwitch is down or does not answer"))
+            if self._switch.connected:
+                await self._converge_with_switch()
+            for network in self._unreturned.keys() & self._taken.keys() if not self._switch.connected else ():
+                await self._isolated(self._give_back(self._taken[network]))
+        for network in (self._guards.keys() | self._unreturned.keys()) - self._taken.keys():
+            self._stop_tasks(network)
+            self._unreturned.pop(network, None)
+        for note in self._taken.values():
+            self._start_tasks(note)
+        self._watch.indexes = frozenset(index for note in self._taken.values() for index in _indexes(note))
+
+    async def _converge_with_switch(self) -> None:
         wanted_is_known, wanted = self._wanted is not None, self._wanted or {}  # a snapshot: later changes get another pass
         self._adopt(wanted)
         for network, note in list(self._taken.items()):
@@ -131,19 +151,45 @@ class Uplinks:
             await netns.in_thread(partial(vlan.remove_created, self.reports.pop(network).nic))
             self._retries.pop(network, None)
             self.changes.changed()
-        self._watch.indexes = frozenset(index for note in self._taken.values() for index in _indexes(note))
 
-    async def _handle_disconnect(self) -> None:
-        """Gives the NICs back if the switch stays disconnected. They are taken over again when it returns."""
-        now = asyncio.get_running_loop().time()
-        self._disconnected_since = now if self._disconnected_since is None else self._disconnected_since
-        if now - self._disconnected_since >= MAX_DISCONNECTED:
-            for note in list(self._taken.values()):
-                log.warning("uplink.without_switch", nic=note.nic)
-                await self._isolated(self._give_back(note))
+    def _start_tasks(self, note: TakeoverNote) -> None:
+        network = note.network
+        if network not in self._guards and network not in self._unreturned:
+            guard = self._guards[network] = asyncio.create_task(vswitchd.until_lost(self._switch, note.bridge))
+            guard.add_done_callback(lambda _: self._dirty.set())
+        if network not in self._leases and note.verified:
+            leased = [one for one in (note, *note.vlan_notes) if one.dhcp_options and one.configuration.leases]
+            self._leases[network] = {one.nic: asyncio.create_task(lease.keep(one, partial(self._warn, network, one.nic))) for one in leased}
+
+    def _stop_tasks(self, network: str) -> None:
+        if guard := self._guards.pop(network, None):
+            guard.cancel()
+        for nic, task in self._leases.pop(network, {}).items():
+            task.cancel()
+            self._lease_warnings.pop((network, nic), None)
+
+    def _warn(self, network: str, nic: str, warning: str) -> None:
+        self._lease_warnings[network, nic] = warning
+        self._dirty.set()
+
+    async def _give_up(self, note: TakeoverNote, reason: str) -> None:
+        """Gives the NIC back although it is wanted. It is taken over again when the switch works."""
+        log.warning("uplink.lost", nic=note.nic, reason=reason)
+        self._report(note.network, UplinkReport(note.nic, note.mtu, f"{reason}, so {note.nic} serves only the node: check its Pod ovs-ovn"))
+        await self._give_back(note)
 
     async def _give_back(self, note: TakeoverNote) -> None:
-        await self._takeover.give_back(note)
+        if asyncio.get_running_loop().time() < self._unreturned.get(note.network, 0):
+            return
+        self._stop_tasks(note.network)
+        try:
+            await self._takeover.give_back(note)
+        except give_back.Incomplete as reason:
+            self._unreturned[note.network] = asyncio.get_running_loop().time() + RETRY_AFTER
+            self._taken[note.network] = replace(note, verified=False)
+            fix = f"see the log of kube-ovn-cni. It tries again until {self._notes.path(note.network)} is deleted"
+            return self._report(note.network, UplinkReport(note.nic, note.mtu, f"{reason}; {fix}"))
+        self._unreturned.pop(note.network, None)
         del self._taken[note.network]
 
     def _adopt(self, wanted: Mapping[str, Uplink]) -> None:
@@ -165,8 +211,10 @@ class Uplinks:
         nic, bridge = await netns.in_thread(lambda: _read_nic_and_bridge(note))
         vlans = await netns.in_thread(lambda: [_read_nic_and_bridge(vlan_note)[1] for vlan_note in note.vlan_notes])
         if nic is None or bridge is None or None in vlans or self._switch.bridge_of(note.port_name) != note.bridge:
-            log.warning("uplink.lost", nic=note.nic, reason=f"it was removed from {note.bridge}, or the switch has stopped")
-            return await self._give_back(note)
+            return await self._give_up(note, f"{note.nic} was removed from {note.bridge}, or the switch has stopped")
+        if (upgraded := _upgraded_note(note)) != note:
+            note = self._taken[note.network] = upgraded
+            self._notes.write(note)
         if configuration.still_to_move(nic, bridge).has_addresses_or_routes:
             await self._takeover.move(note)
             _, bridge = await netns.in_thread(lambda: _read_nic_and_bridge(note))
@@ -185,7 +233,7 @@ class Uplinks:
             vlan_ids = trunks(uplink, note)
             trunk_update = rows.set_trunks(note.port_name, vlan_ids) if port and port.trunks != vlan_ids else []
             await self._switch.commit([*trunk_update, *rows.map_network(self._switch.external_ids, note.network, note.bridge)])
-            self._report(note.network, _ready_report(note))
+            self._report(note.network, self._ready_report(note))
 
     async def _try_to_take(self, uplink: Uplink) -> None:
         devices = await netns.in_thread(_devices)
@@ -202,10 +250,14 @@ class Uplinks:
         self._retries.pop(uplink.network, None)
         error, pause = "", RETRY_AFTER
         try:
+            if give_back.is_ending(self._folder):
+                raise vswitchd.SwitchAway("the Pod ovs-ovn of this node is ending")
             note = self._taken[uplink.network] = await self._takeover.take(uplink, nic)
-            return self._report(uplink.network, _ready_report(note))
+            return self._report(uplink.network, self._ready_report(note))
         except Unreachable as reason:
             error, pause = str(reason), RETRY_AFTER_OUTAGE
+        except vswitchd.SwitchAway as reason:
+            error, pause = str(reason), FIRST_SWITCH_RETRY
         except SwitchError as reason:
             error, pause = str(reason), min(2 * retry.pause, RETRY_AFTER) if retry and retry.uplink == uplink else FIRST_SWITCH_RETRY
         except (Refused, OSError) as reason:
@@ -213,17 +265,28 @@ class Uplinks:
         if leftover := self._notes.get(uplink.network):  # the rollback failed too: the next pass repeats it
             self._taken[uplink.network] = leftover
         self._retries[uplink.network] = _Retry(uplink, pause, asyncio.get_running_loop().time() + pause)
-        self._report(uplink.network, UplinkReport(uplink.nic, error=error))
+        self._report(uplink.network, UplinkReport(uplink.nic, nic.mtu, error))
 
     def _report(self, network: str, report: UplinkReport) -> None:
         if self.reports.get(network) != report:
-            log.info("uplink.state", network=network, nic=report.nic, error=report.error or None)
+            log.info("uplink.state", network=network, nic=report.nic, error=report.error or None, warning=report.warning or None)
             self.reports[network] = report
             self.changes.changed()
 
+    def _ready_report(self, note: TakeoverNote) -> UplinkReport:
+        warnings = [*note.warnings, *(text for (network, _), text in self._lease_warnings.items() if text and network == note.network)]
+        return UplinkReport(note.nic, note.mtu, vlan_devices=frozenset(one.nic for one in note.vlan_notes), warning="; ".join(warnings))
 
-def _ready_report(note: TakeoverNote) -> UplinkReport:
-    return UplinkReport(note.nic, note.mtu, vlan_devices=frozenset(vlan_note.nic for vlan_note in note.vlan_notes))
+
+def _upgraded_note(note: TakeoverNote) -> TakeoverNote:
+    """A note without a MAC was adopted, or written by an agent that recorded less about the host's services."""
+    if note.mac:
+        return note
+    note = replace(note, networkd_runs=networkd.file_of(note.network).exists())
+    warning = (
+        f"an older version took {note.nic} from the host's network service, and may have lost its routing rules, name servers or lease"
+    )
+    return replace(note, warnings=(f"{warning}: reboot the node",) if note.has_service else ())
 
 
 def _matches(uplink: Uplink | None, note: TakeoverNote) -> bool:
@@ -247,8 +310,8 @@ def _updated_note(
 
 
 def _has_dhcp_client(note: TakeoverNote) -> bool:
-    """Whether the host's DHCP client sets the bridge's addresses, because the bridge has the NIC's name. NetworkManager's is stopped."""
-    return note.names_exchanged and note.configuration.has_only_leases and not note.managed_by_network_manager
+    """Whether the host's DHCP client sets the bridge's addresses, because the bridge has the NIC's name. A service's is stopped."""
+    return note.names_exchanged and note.configuration.has_only_leases and not note.has_service
 
 
 def _has_bond(bridge: ovs.Bridge, switch: Switch) -> bool:
@@ -269,9 +332,16 @@ def _note_for_bridge(network: str, bridge: ovs.Bridge, switch: Switch) -> Takeov
     exchanged = bridge.external_ids.get("exchange-link-name") == "true"
     saved = nic_config if nic_config.has_address else bridge_config
     index, mtu = (nic.index, nic.mtu) if nic else (0, 0)
-    # a bridge without its NIC or its internal port is useless: an unverified note gets it removed
+    # A bridge without its NIC is useless, as is one that the switch has just recreated: an unverified note gets it removed.
     return TakeoverNote(
-        network, bridge.name if exchanged else port, index, bridge.name, port, mtu, saved, verified=bool(nic and internal_port)
+        network,
+        bridge.name if exchanged else port,
+        index,
+        bridge.name,
+        port,
+        mtu,
+        saved,
+        verified=bool(nic and internal_port and internal_port.up),
     )
 
 

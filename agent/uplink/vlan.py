@@ -16,6 +16,7 @@ from ovnloom.agent.uplink.note import TakeoverNote
 from ovnloom.agent.uplink.rtnetlink import (
     CREATE,
     DATA,
+    DELETE_LINK,
     GET_LINK,
     IFLA_ADDRESS,
     IFLA_IFALIAS,
@@ -32,6 +33,7 @@ from ovnloom.agent.uplink.rtnetlink import (
     Request,
     attribute,
     attributes,
+    number,
     u32,
 )
 
@@ -41,6 +43,7 @@ if TYPE_CHECKING:
 _UP = 0x1
 _KEPT_ATTRIBUTES = (IFLA_ADDRESS, IFLA_IFNAME, IFLA_MTU, IFLA_LINK)  # the attributes that recreate a link
 _OPTIONS = range(1, 6)  # IFLA_VLAN_ID, _FLAGS, _EGRESS_QOS, _INGRESS_QOS, _PROTOCOL
+_FLAGS, _REORDER_HEADER = 2, 0x1  # IFLA_VLAN_FLAGS, and the only one that a new interface has
 _MAX_VLAN_ID = 4094
 _ALIAS = "ovnloom"  # the alias of interfaces that ``create`` made
 
@@ -76,6 +79,7 @@ def notes(network: str, bridge: str, interfaces: Iterable[Device]) -> Iterator[T
                 saved,
                 mac=vlan.mac,
                 vlan_id=vlan.vlan_id,
+                was_down=not vlan.up,
                 recreate_request=_recreate_request(links[vlan.index]),
             )
 
@@ -89,15 +93,22 @@ def _recreate_request(link: Message) -> Message:
     return Message(link.header[:8] + u32(_UP) + u32(_UP), (*kept, (IFLA_LINKINFO, new_link_info)))
 
 
-def delete_interface(netlink: Netlink, note: TakeoverNote) -> None:
-    """Deletes the VLAN interface of *note*, so that the bridge gets the packets of its VLAN."""
-    device.delete(netlink, note.ifindex)
+def deletion(note: TakeoverNote) -> Request:
+    """The request that deletes the VLAN interface of *note*, so that the bridge gets the packets of its VLAN."""
+    return Request(DELETE_LINK, Message(bytes(4) + u32(note.ifindex) + bytes(8)))
 
 
-def recreate(netlink: Netlink, note: TakeoverNote) -> None:
-    """Raises ``OSError``."""
-    if note.recreate_request and not device.by_index(netlink.devices(), note.ifindex):
-        device.change(netlink, note.recreate_request, CREATE)
+def creation(noted: Message, nic: Device, index: int) -> Request:
+    """The request that recreates a VLAN interface on *nic* with this *index*, from the one in its note."""
+    link_info = dict(attributes(noted.get(IFLA_LINKINFO)))
+    options = dict(attributes(link_info[DATA]))
+    if link_info[KIND] == b"vlan\0" and _FLAGS in options:
+        flags = options[_FLAGS][:4]  # the kernel reports them with a mask of all ones, and refuses a mask with bits that it does not know
+        options[_FLAGS] = flags + u32(number(flags) | _REORDER_HEADER)
+    data = b"".join(attribute(*option) for option in options.items())
+    link = Message(noted.header[:4] + u32(index) + noted.header[8:], noted.attributes)
+    link = link.with_attribute(IFLA_LINKINFO, attribute(KIND, link_info[KIND]) + attribute(DATA, data))
+    return Request(NEW_LINK, link.with_attribute(IFLA_LINK, u32(nic.index)), CREATE)
 
 
 def create(name: str) -> None:

@@ -38,10 +38,11 @@ class Uplink:
 class UplinkReport:
     """The state of an ``Uplink`` on this node. *error* says why the node is not in the network. *mtu* is that of the NIC.
 
-    *vlan_devices* are the VLAN interfaces that became ports of the bridge.
+    *vlan_devices* are the VLAN interfaces that became ports of the bridge. *warning* says what the takeover could not keep, and the fix.
     """
 
     nic: str
     mtu: int = 0
     error: str = ""
     vlan_devices: frozenset[str] = frozenset()
+    warning: str = ""

@@ -90,6 +90,7 @@ class NodeReport(NamedTuple):
     interface: str
     mtu: int
     error: str
+    warning: str = ""
 
 
 def report_of(node: Node, network: str) -> NodeReport:
@@ -100,6 +101,7 @@ def report_of(node: Node, network: str) -> NodeReport:
         labels.get(report_key(network, "interface"), ""),
         int(mtu) if mtu.isdecimal() and len(mtu) < 6 else 0,
         node.metadata.annotations.get(report_key(network, "err_mesg"), ""),
+        node.metadata.annotations.get(report_key(network, "warning"), ""),
     )
 
 

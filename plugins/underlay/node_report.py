@@ -1,4 +1,4 @@
-"""Reports the state of a node's uplinks in labels and an annotation of its Node, under Kube-OVN's keys."""
+"""Reports the state of a node's uplinks in labels and annotations of its Node, under Kube-OVN's keys."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ from ovnloom.sdk.node import NodeContext, UplinkReport
 Patch: TypeAlias = Mapping[str, str | None]  # of labels or annotations; ``None`` removes the key
 
 LABEL_SUFFIXES = ("ready", "interface", "mtu", "exclude", "vlan_interfaces")
-ERROR_SUFFIX = "err_mesg"
+ERROR_SUFFIX, WARNING_SUFFIX = "err_mesg", "warning"
 MAX_ERROR_LENGTH = 1000  # characters
 
 
@@ -43,13 +43,14 @@ def changes(node: Node, networks: Iterable[ProviderNetwork], uplinks: Mapping[st
             labels[report_key(name, "exclude")] = "true"
         elif uplink := uplinks.get(name):
             labels |= {report_key(name, suffix): value for suffix, value in _labels(uplink).items()}
-            if uplink.error:
-                annotations[report_key(name, ERROR_SUFFIX)] = uplink.error[:MAX_ERROR_LENGTH]
+            for suffix, text in ((ERROR_SUFFIX, uplink.error), (WARNING_SUFFIX, uplink.warning)):
+                if text:
+                    annotations[report_key(name, suffix)] = text[:MAX_ERROR_LENGTH]
         else:
             pending_networks.add(name)
     patch = NodePatch(
         _patch(node.metadata.labels, labels, LABEL_SUFFIXES, pending_networks),
-        _patch(node.metadata.annotations, annotations, (ERROR_SUFFIX,), pending_networks),
+        _patch(node.metadata.annotations, annotations, (ERROR_SUFFIX, WARNING_SUFFIX), pending_networks),
     )
     return patch if any(patch) else None
 

@@ -131,7 +131,9 @@ class UnderlayPlugin(Plugin):
             case Cluster() if self.config.interface:
                 yield from self._default_network()
             case ProviderNetwork():
-                view.list(NODES)  # so that the status is computed again when they change
+                for node in view.list(NODES):  # so the status, too, is computed again when they change
+                    if warning := report_of(node, obj.metadata.name).warning:
+                        view.warn(f"node {node.metadata.name}: {warning}", "UplinkDegraded")
                 if any(True for _ in view.select(VLANS, "network", obj.metadata.name)):
                     yield Finalizer(key_of(PROVIDER_NETWORKS, obj))
             case Vlan():
@@ -319,7 +321,9 @@ def _node_condition(node: Node, network: str) -> Mapping[str, object]:
     """Whether *node* is in *network* and through which NIC, or why not."""
     report, name = report_of(node, network), node.metadata.name
     if report.ready:
-        message = f"through {report.interface or 'its NIC'}, MTU {report.mtu or 'unknown'}"
+        message = f"through {report.interface or 'its NIC'}, MTU {report.mtu or 'unknown'}" + (
+            f"; but {report.warning}" if report.warning else ""
+        )
     else:
         message = report.error or f"node {name} has not reported its bridge yet; if this lasts, check that kube-ovn-cni runs there"
     return condition("Ready", report.ready, f"InitOVSBridge{'Succeeded' if report.ready else 'Failed'}", message) | {"node": name}

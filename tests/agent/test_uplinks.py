@@ -4,40 +4,50 @@ from __future__ import annotations
 
 import asyncio
 import json
-import os
 import signal
-import subprocess
-import sys
+import time
 from collections.abc import Callable, Iterable, Iterator
-from contextlib import AbstractAsyncContextManager
 from dataclasses import replace
 from pathlib import Path
 
 import pytest
 
 from ovnloom.agent.ovs import SwitchError
-from ovnloom.agent.uplink import dbus, give_back, host_services, takeover, uplinks, vlan
+from ovnloom.agent.uplink import bypass, dbus, networkd, takeover, uplinks, vlan, vswitchd
 from ovnloom.agent.uplink.note import TakeoverNotes
 from ovnloom.agent.uplink.rtnetlink import Device
-from ovnloom.agent.uplink.uplinks import Uplinks
 from ovnloom.core.desired.host_uplink import Uplink, UplinkReport
 from tests.agent import uplink_agent
 from tests.agent.node import Node, need_node, node, sh, wait
 from tests.agent.uplink_agent import OFFICE, PATIENCE, until
-from tests.agent.wire import API, NODE, NODE6, PORT, ROUTER, Wire, configure_nic, wire
+from tests.agent.uplink_checks import (
+    GIVING_BACK,
+    OWN,
+    TAKING,
+    Walk,
+    addresses,
+    eventually,
+    give_back_as_ovs_ovn,
+    given_back,
+    killed_agents,
+    running,
+    state,
+    sysctls,
+    taken,
+    unreachable,
+)
+from tests.agent.wire import API, NODE, NODE6, PORT, ROUTER, Wire, ask_api, configure_nic, wire
 
 pytestmark = pytest.mark.node
 
-ROOT = str(Path(__file__).parents[2])
 IN_OFFICE = UplinkReport("eth0", 1450)
-OWN = {f"{NODE}/24", f"{NODE6}/64"}
 
 
 @pytest.fixture(autouse=True)
-def patience(monkeypatch: pytest.MonkeyPatch) -> None:
-    """The machine may be busy with other tests: a slow answer is no reason to give a NIC back."""
-    monkeypatch.setattr(takeover, "PROBE_TIMEOUT", PATIENCE)
-    monkeypatch.setattr(takeover, "SWITCH_TIMEOUT", PATIENCE)
+def no_host_services(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
+    """Those of the machine that runs the tests belong to another network namespace. tests/kernel has real ones."""
+    monkeypatch.setattr(dbus, "BUS", tmp_path / "no-bus")
+    monkeypatch.setattr(networkd, "FILES", tmp_path)
 
 
 @pytest.fixture(scope="module")
@@ -66,51 +76,10 @@ def a_wire(a_node: Node, only_nic: Wire) -> Iterator[Wire]:
     assert a_node.vsctl("list-br") == "br-int" and not list((a_node.home / "uplinks").glob("*"))
 
 
-def running(a_node: Node, on_step: Callable[[str], None] = lambda step: None) -> AbstractAsyncContextManager[Uplinks]:
-    return uplink_agent.running(a_node.endpoint, a_node.home / "uplinks", on_step)
-
-
 @pytest.fixture(scope="module")
 def agents(a_node: Node, only_nic: Wire) -> Iterator[Callable[[str], int]]:
-    """Runs an agent that is killed at a step, and returns the signal that ended it."""
-    words = [sys.executable, uplink_agent.__file__, a_node.endpoint, str(a_node.home / "uplinks")]
-    with subprocess.Popen(words, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True, env=os.environ | {"PYTHONPATH": ROOT}) as made:
-        assert made.stdin and made.stdout
-        orders, answers = made.stdin, made.stdout
-
-        def run(step: str) -> int:
-            print(step, file=orders, flush=True)
-            return int(answers.readline())
-
+    with killed_agents(a_node) as run:
         yield run
-        orders.close()
-
-
-async def eventually(done: Callable[[], bool], what: str) -> None:
-    await asyncio.to_thread(wait, done, what, PATIENCE)
-
-
-async def taken(made: Uplinks, uplink: Uplink = OFFICE) -> None:
-    made.want([uplink])
-    await until(made, lambda: uplink.network in made.reports)
-    assert made.reports == {uplink.network: IN_OFFICE}
-
-
-async def given_back(made: Uplinks) -> None:
-    made.want([])
-    await until(made, lambda: not made.reports)
-
-
-def addresses(device: str) -> set[str]:
-    shown = json.loads(sh("ip", "-j", "address", "show", "dev", device, check=False) or "[{}]")[0].get("addr_info", [])
-    return {f"{address['local']}/{address['prefixlen']}" for address in shown if address["scope"] == "global"}
-
-
-def state(device: str) -> list[str]:
-    """All addresses and routes, of all tables."""
-    shown = sh("ip", "-br", "address", "show", "dev", device).split()[2:]
-    routes = [sh("ip", family, "route", "show", "table", "all", "dev", device) for family in ("-4", "-6")]
-    return sorted([*shown, *(line.strip() for text in routes for line in text.splitlines())])
 
 
 async def test_connections_live_through_it(a_node: Node, a_wire: Wire) -> None:
@@ -141,10 +110,104 @@ async def test_connections_live_through_it(a_node: Node, a_wire: Wire) -> None:
     assert "office" not in a_node.vsctl("get", "Open_vSwitch", ".", "external_ids")
 
 
-IN, BACK = ("note", "bridge", "prepare", "attach", "move", "check", "finish"), ("return", "detach", "forget")
+@pytest.mark.parametrize("exchange_names", [False, True])
+async def test_the_node_is_reached_after_each_step(a_node: Node, a_wire: Wire, exchange_names: bool) -> None:
+    with sysctls({"ipv4/conf/all/rp_filter": "1"}):
+        async with running(a_node, walk := Walk(a_wire)) as made:
+            await taken(made, replace(OFFICE, exchange_names=exchange_names))
+            await given_back(made)
+    assert not walk.gaps and [step for step in walk.steps if "rename" not in step] == [*TAKING, *GIVING_BACK]
 
 
-@pytest.mark.parametrize("step", [*IN, *BACK])
+async def test_a_kernel_without_the_filters_of_the_bypass(a_node: Node, a_wire: Wire, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(bypass, "_KIND", 99)  # the kernel refuses a qdisc without a kind
+    async with running(a_node) as made:
+        await taken(made)
+        assert addresses("br-office") == OWN and not unreachable(a_wire)
+        await given_back(made)
+
+
+async def test_the_filters_and_flags_of_others_stay(a_node: Node, a_wire: Wire) -> None:
+    sh("ip", "link", "set", "eth0", "allmulticast", "on")
+    sh("tc", "qdisc", "add", "dev", "eth0", "clsact")
+    sh(
+        "tc",
+        "filter",
+        "add",
+        "dev",
+        "eth0",
+        "egress",
+        "prio",
+        "7",
+        "protocol",
+        "ip",
+        "u32",
+        "match",
+        "ip",
+        "dst",
+        "10.9.9.9",
+        "flowid",
+        ":1",
+    )
+    async with running(a_node) as made:
+        await taken(made)
+        await given_back(made)
+    left = state("eth0"), sh("tc", "filter", "show", "dev", "eth0", "egress"), sh("tc", "filter", "show", "dev", "eth0", "ingress")
+    sh("ip", "link", "set", "eth0", "allmulticast", "off")
+    sh("tc", "qdisc", "delete", "dev", "eth0", "clsact")
+    assert "ALLMULTI" in left[0] and "pref 7" in left[1] and not left[2]
+
+
+async def test_a_rule_that_names_the_nic_applies_to_the_bridge(a_node: Node, a_wire: Wire) -> None:
+    sh("ip", "rule", "add", "priority", "70", "oif", "eth0", "lookup", "77")
+    before = sh("ip", "rule")
+    async with running(a_node) as made:
+        await taken(made)
+        assert "table 77" in sh("ip", "route", "get", "10.8.0.1", "oif", "br-office")
+        await given_back(made)
+    assert sh("ip", "rule") == before
+    sh("ip", "rule", "delete", "priority", "70")
+
+
+async def test_slowness_is_no_failure(a_node: Node, a_wire: Wire, monkeypatch: pytest.MonkeyPatch) -> None:
+    """During the check the agent does not run, then ovs-vswitchd does not, each for longer than the probes may take."""
+    monkeypatch.setattr(takeover, "PROBE_TIMEOUT", 1.0)
+    steps, switch = list[str](), a_node.processes["ovs-vswitchd"]
+
+    async def starved() -> None:
+        if steps[-1:] == ["check"]:
+            steps.append("starved")
+            switch.send_signal(signal.SIGSTOP)
+            time.sleep(1.5)  # noqa: ASYNC251
+            asyncio.get_running_loop().call_later(1.5, switch.send_signal, signal.SIGCONT)
+        await ask_api()
+
+    monkeypatch.setattr(uplink_agent, "ask_api", starved)
+    async with running(a_node, steps.append) as made:
+        await taken(made)
+        assert "starved" in steps and "return" not in steps
+        await given_back(made)
+
+
+async def test_a_switch_that_holds_packets_gets_no_nic(a_node: Node, a_wire: Wire, monkeypatch: pytest.MonkeyPatch) -> None:
+    a_node.vsctl("set", "Open_vSwitch", ".", "other_config:flow-restore-wait=true")
+    steps: list[str] = []
+    async with running(a_node, steps.append) as made:
+        made.want([OFFICE])
+        await eventually(lambda: steps or waits_for_switch(a_node), "waiting agent")
+        held = not steps
+        a_node.vsctl("remove", "Open_vSwitch", ".", "other_config", "flow-restore-wait")
+        await until(made, lambda: made.reports == {"office": IN_OFFICE})
+        await given_back(made)
+    assert held
+
+
+def waits_for_switch(a_node: Node) -> bool:
+    """Whether the database holds back the answer to a transaction."""
+    return "triggers:" in a_node.run("ovs-appctl", "-t", f"{a_node.home}/db.ctl", "memory/show")
+
+
+@pytest.mark.parametrize("step", [*TAKING, *GIVING_BACK])
 def test_an_agent_that_ends_at_a_step_leaves_a_node_that_is_reached(
     a_node: Node, a_wire: Wire, agents: Callable[[str], int], step: str
 ) -> None:
@@ -181,21 +244,22 @@ async def test_a_node_that_is_not_reached_any_more_gets_its_nic_back(a_node: Nod
     def unplug(step: str) -> None:
         if step == "check":
             a_wire.unplug()
+        elif step == "forget":
+            a_wire.plug()
 
-    monkeypatch.setattr(takeover, "PROBE_TIMEOUT", 5.0)
+    monkeypatch.setattr(takeover, "PROBE_TIMEOUT", 2.0)
     async with running(a_node, unplug) as made:
         made.want([OFFICE])
         await until(made, lambda: "office" in made.reports)
         assert "the gateway 10.1.0.1 and the gateway fd00:1::1 and the API server do not answer" in made.reports["office"].error
         assert addresses("eth0") == OWN
         await given_back(made)
-    a_wire.plug()
 
 
 async def test_a_gateway_that_nobody_answers_for_is_said_before_anything_is_touched(
     a_node: Node, a_wire: Wire, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(takeover, "PROBE_TIMEOUT", 4.0)
+    monkeypatch.setattr(takeover, "PROBE_TIMEOUT", 1.0)
     sh("ip", "route", "add", "default", "via", "10.1.0.99", "metric", "500")
     steps: list[str] = []
     async with running(a_node, steps.append) as made:
@@ -207,7 +271,7 @@ async def test_a_gateway_that_nobody_answers_for_is_said_before_anything_is_touc
 
 
 async def test_each_next_hop_of_a_default_route_is_asked(a_node: Node, a_wire: Wire, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(takeover, "PROBE_TIMEOUT", 4.0)
+    monkeypatch.setattr(takeover, "PROBE_TIMEOUT", 1.0)
     route = ("default", "metric", "500", "nexthop", "via", "10.1.0.1", "nexthop", "via", "10.1.0.98")
     sh("ip", "route", "add", *route)
     async with running(a_node) as made:
@@ -219,24 +283,48 @@ async def test_each_next_hop_of_a_default_route_is_asked(a_node: Node, a_wire: W
     assert "the gateway 10.1.0.98" in error
 
 
-async def test_without_an_agent_the_hosts_services_get_the_nic_back_too(
-    a_node: Node, a_wire: Wire, monkeypatch: pytest.MonkeyPatch, tmp_path: Path
-) -> None:
-    """As at an uninstall, or at the start of the switch. There is no D-Bus here, so the next agent has to tell NetworkManager."""
-    monkeypatch.setattr(host_services, "NETWORKD_FILES", tmp_path)
-    monkeypatch.setattr(dbus, "BUS", tmp_path / "no-bus")
+async def test_an_ending_switch_gives_the_nic_back_and_the_agent_leaves_it_there(a_node: Node, a_wire: Wire) -> None:
     async with running(a_node) as made:
         await taken(made)
-    notes, unmanaged = TakeoverNotes(a_node.home / "uplinks"), tmp_path / "00-ovnloom-office.network"
-    notes.write(replace(notes.get("office"), managed_by_network_manager=True))
-    unmanaged.touch()
-    await asyncio.to_thread(a_node.vsctl, "del-br", "br-office")
-    give_back.main(str(a_node.home / "uplinks"))
-    assert addresses("eth0") == OWN and not unmanaged.exists()
-    assert [(note.managed_by_network_manager, note.verified) for note in notes] == [(True, False)]
-    async with running(a_node) as made:
-        await taken(made)
+        await asyncio.to_thread(give_back_as_ovs_ovn, a_node, "--ending")
+        await until(made, lambda: "is ending" in made.reports["office"].error)
+        a_node.stop("ovs-vswitchd")
+        assert addresses("eth0") == OWN and not unreachable(a_wire)
+        assert "office" not in a_node.vsctl("get", "Open_vSwitch", ".", "external_ids")
+        await asyncio.to_thread(a_node.start_switch)
+        await until(made, lambda: made.reports == {"office": IN_OFFICE})
         await given_back(made)
+    give_back_as_ovs_ovn(a_node)
+
+
+async def test_without_an_agent_the_note_stays_until_the_hosts_services_are_told(a_node: Node, a_wire: Wire) -> None:
+    async with running(a_node) as made:
+        await taken(made)
+    notes = TakeoverNotes(a_node.home / "uplinks")
+    notes.write(replace(notes.get("office"), networkd_runs=True))
+    a_node.stop("ovs-vswitchd")
+    assert "kube-ovn-cni has to finish" in give_back_as_ovs_ovn(a_node)
+    assert addresses("eth0") == OWN and not unreachable(a_wire)
+    assert [(note.networkd_runs, note.verified) for note in notes] == [(True, False)]
+    a_node.start_switch()
+    async with running(a_node) as made:
+        made.want([OFFICE])
+        await until(made, lambda: "office" in made.reports)
+        assert "has not been told to manage eth0 again" in made.reports["office"].error
+        notes.remove("office")  # as the message says
+        await given_back(made)
+
+
+async def test_an_address_that_the_nic_refuses_stays_in_the_note(a_node: Node, a_wire: Wire, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(uplinks, "RETRY_AFTER", 0.5)
+    async with running(a_node) as made:
+        await taken(made)
+        with sysctls({"ipv6/conf/eth0/disable_ipv6": "1"}):
+            made.want([])
+            await until(made, lambda: f"eth0 cannot get all of {NODE}/24, {NODE6}/64" in made.reports["office"].error)
+            assert a_wire.reaches_node()
+        await until(made, lambda: not made.reports)
+    wait(lambda: not sh("ip", "address", "show", "dev", "eth0", "tentative"), "a link-local address")
 
 
 async def test_a_bridge_with_a_bond_of_the_switch_hinders_no_other_network(a_node: Node, a_wire: Wire) -> None:
@@ -340,13 +428,9 @@ async def test_a_switch_that_ends_leaves_the_nic_to_the_node(a_node: Node, a_wir
 
 
 async def test_without_the_switchs_database_the_nic_serves_the_node(a_node: Node, a_wire: Wire, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(uplinks, "MAX_DISCONNECTED", 0.5)
+    monkeypatch.setattr(vswitchd, "MAX_AWAY", 0.5)
     steps: list[str] = []
-    vswitchd = a_node.processes["ovs-vswitchd"]
-
-    def waits_for_switch() -> bool:
-        """Whether the database holds back the answer to a transaction."""
-        return "triggers:" in a_node.run("ovs-appctl", "-t", f"{a_node.home}/db.ctl", "memory/show")
+    switch = a_node.processes["ovs-vswitchd"]
 
     async with running(a_node, steps.append) as made:
         await taken(made)
@@ -354,13 +438,15 @@ async def test_without_the_switchs_database_the_nic_serves_the_node(a_node: Node
         await eventually(lambda: addresses("eth0") == OWN, "addresses on the NIC")
         assert a_wire.reaches_node()
         steps.clear()
-        vswitchd.send_signal(signal.SIGSTOP)  # the agent reconnects first
+        switch.send_signal(signal.SIGSTOP)  # the agent reconnects first
         try:
             await asyncio.to_thread(a_node.start_database)
-            await eventually(lambda: "bridge" in steps or (a_node.vsctl("list-br") == "br-int" and waits_for_switch()), "next takeover")
+            await eventually(
+                lambda: "bridge" in steps or (a_node.vsctl("list-br") == "br-int" and waits_for_switch(a_node)), "next takeover"
+            )
             assert "bridge" not in steps, "ovs-vswitchd would take the new bridge for the old one"
         finally:
-            vswitchd.send_signal(signal.SIGCONT)
+            switch.send_signal(signal.SIGCONT)
         await eventually(lambda: addresses("br-office") == OWN, "addresses on the bridge again")
         assert steps.count("bridge") == 1
         await given_back(made)

@@ -18,6 +18,7 @@ from dataclasses import replace
 from pathlib import Path
 
 from ovnloom.agent.ovs import Switch
+from ovnloom.agent.uplink import dbus
 from ovnloom.agent.uplink.uplinks import Uplinks
 from ovnloom.core.desired.host_uplink import Uplink
 from tests.agent.wire import ask_api
@@ -65,6 +66,7 @@ def main(endpoint: str, folder: str) -> None:
         child = os.fork()
         if child == 0:
             os.dup2(2, 1)  # the answers are the parent's
+            dbus.BUS = Path(folder, "no-bus")  # the machine's services belong to another network namespace
             with suppress(BaseException):
                 asyncio.run(_there_and_back(endpoint, Path(folder), line.strip()))
             os._exit(0)
