@@ -28,6 +28,10 @@ class BusError(OSError):
     """There is no bus, no service has this name, or the service returned an error."""
 
 
+class Denied(BusError):
+    """The bus or the service has refused, and would do so again."""
+
+
 def call(service: str, path: str, interface: str, member: str, signature: str = "", *arguments: Any) -> list[Any]:
     """What the method returns. Raises ``BusError``."""
     with _connection() as bus:
@@ -42,7 +46,7 @@ def _connection() -> Iterator[socket.socket]:
             bus.connect(str(BUS))
             bus.sendall(b"\0AUTH EXTERNAL " + str(os.geteuid()).encode().hex().encode() + b"\r\n")
             if not bus.recv(1024).startswith(b"OK"):
-                raise BusError(f"the bus at {BUS} refuses this program")
+                raise Denied(f"the bus at {BUS} refuses this program")
             bus.sendall(b"BEGIN\r\n")
             _exchange(bus, 1, message(1, _BUS_NAME, "/org/freedesktop/DBus", _BUS_NAME, "Hello", "", ()))
             yield bus
@@ -108,7 +112,8 @@ def _exchange(bus: socket.socket, serial: int, request: bytes) -> list[Any]:
         reader = _Reader(rest[fields + -fields % 8 :], 0)
         values = [reader.read(value_type) for value_type in types(head.get(_SIGNATURE, ""))]
         if kind == _ERROR:
-            raise BusError(": ".join([head[_ERROR_NAME], *map(str, values)]))
+            passing = head[_ERROR_NAME].endswith(("NoReply", "Timeout", "TimedOut", "LimitsExceeded", "ServiceUnknown"))
+            raise (BusError if passing else Denied)(": ".join([head[_ERROR_NAME], *map(str, values)]))
         return values
 
 

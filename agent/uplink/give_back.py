@@ -26,7 +26,7 @@ from contextlib import ExitStack, suppress
 from dataclasses import replace
 from pathlib import Path
 
-from ovnloom.agent.uplink import bypass, configuration, database, device, host_services, rules, vlan
+from ovnloom.agent.uplink import bypass, configuration, database, dbus, device, host_services, rules, vlan
 from ovnloom.agent.uplink.configuration import Configuration
 from ovnloom.agent.uplink.note import TakeoverNote, TakeoverNotes
 from ovnloom.agent.uplink.rtnetlink import Device, Netlink, Request
@@ -96,6 +96,8 @@ def give_back(
     left = list(_not_returned(rest))
     try:
         host_services.manage_again(note)
+    except dbus.Denied as error:
+        report(f"the host's network service refuses to manage {note.nic} again: {error}")
     except OSError as error:
         left.append(f"the host's network service has not been told to manage {note.nic} again: {error}")
     if left:

@@ -12,25 +12,34 @@ from contextlib import contextmanager, suppress
 from dataclasses import replace
 from functools import partial
 
-from ovnloom.agent.uplink import configuration, dbus, device, dhcp, network_manager, networkd, rules
+from ovnloom.agent.uplink import configuration, dbus, device, dhcp, network_manager, networkd, rules, vlan
 from ovnloom.agent.uplink.network_manager import ACTIVATED, DISCONNECTED, UNMANAGED
 from ovnloom.agent.uplink.note import TakeoverNote
 from ovnloom.agent.uplink.rtnetlink import Device, Netlink
 
 SETTLE = 20.0  # seconds that a service gets to configure a NIC; one without a carrier or a DHCP server never finishes
+_BY_HAND = "mark the NIC as unmanaged in their configuration, or let root in containers use the system bus"
 _BUSY = ("pending", "initialized", "configuring")  # states of systemd-networkd
 
 
 def wait_until_configured(nic: Device) -> None:
-    """Returns when no service is in the middle of configuring *nic*, as after a boot or a give-back. Raises ``OSError``."""
-    if nic.carrier and dbus.runs(networkd.SERVICE):
-        dbus.wait_until(networkd.SERVICE, lambda: networkd.state(nic.index) not in _BUSY, SETTLE)
-    if nic.carrier and (path := network_manager.device(nic.name)):
-        dbus.wait_until(network_manager.SERVICE, lambda: not DISCONNECTED < network_manager.state(path) < ACTIVATED, SETTLE)
+    """Returns when no service is in the middle of configuring *nic*, as after a boot or a give-back."""
+    with suppress(OSError):  # ``unmanage`` reports it
+        if nic.carrier and dbus.runs(networkd.SERVICE):
+            dbus.wait_until(networkd.SERVICE, lambda: networkd.state(nic.index) not in _BUSY, SETTLE)
+        if nic.carrier and (path := network_manager.device(nic.name)):
+            dbus.wait_until(network_manager.SERVICE, lambda: not DISCONNECTED < network_manager.state(path) < ACTIVATED, SETTLE)
 
 
 def inspect(note: TakeoverNote) -> TakeoverNote:
-    """*note* with what the services do for the NIC and its VLAN interfaces. It changes nothing. Raises ``OSError``."""
+    """*note* with what the services do for the NIC and its VLAN interfaces. It changes nothing."""
+    try:
+        return _inspect(note)
+    except OSError as error:
+        return replace(note, warnings=(f"the host's network services cannot be asked about {note.nic} ({error}): {_BY_HAND}",))
+
+
+def _inspect(note: TakeoverNote) -> TakeoverNote:
     note = replace(_with_network_manager(note, note.nic), networkd_runs=dbus.runs(networkd.SERVICE))
     warnings = list[str]()
     if note.configuration.leases:
@@ -39,7 +48,7 @@ def inspect(note: TakeoverNote) -> TakeoverNote:
         nic = device.by_index(netlink.devices(), note.ifindex)
         if nic and is_managed(note) and configuration.has_dhcpv6_lease(netlink, nic):
             warnings.append(f"nobody renews the DHCPv6 lease of {note.nic}: reserve the address at the server")
-    vlan_notes = tuple(inspect(vlan_note) for vlan_note in note.vlan_notes)
+    vlan_notes = tuple(_inspect(vlan_note) for vlan_note in note.vlan_notes)
     return replace(note, vlan_notes=vlan_notes, warnings=(*warnings, *(text for one in vlan_notes for text in one.warnings)))
 
 
@@ -71,9 +80,10 @@ def _dhcp_identity(note: TakeoverNote, warnings: list[str]) -> bytes:
 
 
 def ignore_new_devices(note: TakeoverNote) -> None:
-    """A ``.network`` file that matches by type or MAC would apply to the bridge too. Raises ``OSError``."""
+    """A ``.network`` file that matches by type or MAC would apply to the bridge too."""
     if note.networkd_runs:
-        networkd.ignore(note.network, [name for name in _names(note) if name not in [one.nic for one in (note, *note.vlan_notes)]])
+        with suppress(OSError):  # ``unmanage`` reports it
+            networkd.ignore(note.network, [name for name in _names(note) if name not in [one.nic for one in (note, *note.vlan_notes)]])
 
 
 def _names(note: TakeoverNote) -> list[str]:
@@ -88,7 +98,7 @@ def keep_name_servers(note: TakeoverNote, source: int, target: int) -> TakeoverN
     return replace(note, warnings=tuple(warnings))
 
 
-def release_vlan(note: TakeoverNote, vlan_note: TakeoverNote) -> TakeoverNote:
+def keep_vlan_name_servers(note: TakeoverNote, vlan_note: TakeoverNote) -> TakeoverNote:
     """Call it before the VLAN interface is deleted: the services forget its name servers then."""
     warnings = list(note.warnings)
     if path := network_manager.device(vlan_note.nic) if vlan_note.managed_by_network_manager else "":
@@ -101,37 +111,55 @@ def unmanage(
 ) -> TakeoverNote:
     """Tells the services to let go of the NIC, whose addresses the device *holder* has. Returns the note that undoes it.
 
-    *save* gets such a note before anything is changed, and *report* each new warning. Raises ``OSError``.
+    *save* gets such a note before anything is changed, and *report* each new warning.
     """
+    warnings = list[str]()
     with Netlink() as netlink:
         nic = device.by_index(netlink.devices(), note.ifindex)
-    if nic is None:
-        return note
-    note = replace(_with_network_manager(note, nic.name), networkd_runs=note.networkd_runs or dbus.runs(networkd.SERVICE))
-    if not note.has_service:
-        return note
-    save(note := rules.noted(note, of_services=True))
-    rules.add_copies(note)
-    warnings = list[str]()
+    with _warning(warnings, f"the host's network service may configure {note.nic} again", _BY_HAND):
+        if nic:
+            note = replace(_with_network_manager(note, nic.name), networkd_runs=note.networkd_runs or dbus.runs(networkd.SERVICE))
+        if nic and note.has_service:
+            save(note := rules.noted(note, of_services=True))
+            rules.add_copies(note)
+            _let_go(note, nic, holder, warnings)
+            note = rules.remove_needless_copies(note)
+    for warning in warnings:
+        report(warning)
+    return replace(note, warnings=(*note.warnings, *warnings))
+
+
+def _let_go(note: TakeoverNote, nic: Device, holder: int, warnings: list[str]) -> None:
     if is_managed(note):
         with _warning(warnings, f"the DHCP lease of {note.nic} may have been released", "reserve the address at the server"):
             device.drop_dhcp(note.network, (nic.index, holder))
     if note.networkd_runs:
         networkd.ignore(note.network, _names(note))
         if not dbus.wait_until(networkd.SERVICE, lambda: networkd.state(nic.index) == "unmanaged", dbus.TIMEOUT):
-            raise OSError(
-                f"systemd-networkd still manages {nic.name}: give its file a name that sorts after {networkd.file_of(note.network).name}"
-            )
+            raise OSError(f"systemd-networkd has a file for it that sorts before {networkd.file_of(note.network).name}")
     if note.managed_by_network_manager and (path := network_manager.device(nic.name)):
         _keep_resolv_conf(note, path, warnings)
-        network_manager.set_managed(path, False)
-        if not dbus.wait_until(network_manager.SERVICE, lambda: network_manager.state(path) <= UNMANAGED, dbus.TIMEOUT):
-            raise OSError(f"NetworkManager still manages {nic.name}: see its log")
+        with _keeping_vlans(nic, warnings):
+            network_manager.set_managed(path, False)
+            if not dbus.wait_until(network_manager.SERVICE, lambda: network_manager.state(path) <= UNMANAGED, dbus.TIMEOUT):
+                raise OSError("NetworkManager still manages it")
         with Netlink() as netlink, _warning(warnings, f"{nic.name} has lost its MAC or MTU", "set them outside of NetworkManager"):
             device.restore_link(netlink, device.by_index(netlink.devices(), nic.index) or nic, nic.mac, nic.mtu)
-    for warning in warnings:
-        report(warning)
-    return replace(rules.remove_needless_copies(note), warnings=(*note.warnings, *warnings))
+
+
+@contextmanager
+def _keeping_vlans(nic: Device, warnings: list[str]) -> Iterator[None]:
+    """Older versions of NetworkManager also let go of the VLAN interfaces that stay on *nic*, and remove their addresses."""
+    with Netlink() as netlink:
+        interfaces = [(link, network_manager.device(link.name)) for link in vlan.of_nic(netlink.devices(), nic)]
+        managed = [
+            (link, path, configuration.read(netlink, link)) for link, path in interfaces if path and network_manager.state(path) > UNMANAGED
+        ]
+        yield
+        for link, path, saved in managed:
+            if network_manager.state(path) <= UNMANAGED:
+                netlink.send([device.set_flag(link.index, device.UP, True), *configuration.additions(saved, link.index)])
+                warnings.append(f"NetworkManager no longer keeps the lease and name servers of {link.name}: list it in spec.vlanInterfaces")
 
 
 def _keep_resolv_conf(note: TakeoverNote, path: str, warnings: list[str]) -> None:
@@ -142,11 +170,11 @@ def _keep_resolv_conf(note: TakeoverNote, path: str, warnings: list[str]) -> Non
 
 
 def manage_again(note: TakeoverNote) -> None:
-    """Undoes ``unmanage``, however far that got. Raises ``OSError`` if it has to be repeated, as where the host's bus is not mounted."""
+    """Undoes ``unmanage``, however far that got. Raises ``OSError``, also where the host's bus is not mounted."""
     if note.has_service and not dbus.BUS.exists():
         raise OSError("there is no D-Bus here")
-    if (note.networkd_runs or networkd.file_of(note.network).exists()) and networkd.stop_ignoring(note.network):
-        networkd.state(note.ifindex)  # older versions answer before they have looked at their links again
+    if note.networkd_runs or networkd.file_of(note.network).exists():
+        networkd.stop_ignoring(note.network)
     for one in (note, *note.vlan_notes):
         if one.managed_by_network_manager and dbus.runs(network_manager.SERVICE):
             if path := network_manager.device(one.nic):

@@ -43,12 +43,11 @@ def ignore(network: str, names: Iterable[str]) -> None:
     dbus.call(*_MANAGER, "Reload")
 
 
-def stop_ignoring(network: str) -> bool:
-    """Returns whether it runs. It is told even if the file is gone: whoever removed that may have died before telling it."""
+def stop_ignoring(network: str) -> None:
+    """The service is told even if the file is gone: whoever removed that may have died before telling it."""
     file_of(network).unlink(missing_ok=True)
-    if running := dbus.runs(SERVICE):
+    if dbus.runs(SERVICE):
         dbus.call(*_MANAGER, "Reload")
-    return running
 
 
 def copy_name_servers(source: int, target: int) -> None:

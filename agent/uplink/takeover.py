@@ -84,8 +84,9 @@ class Takeover:
         """Raises ``Refused`` if nothing was touched, ``Unreachable`` if the NIC was given back, ``SwitchError`` or ``OSError``."""
         # An ovs-vswitchd that has not seen the previous bridge go would take the new one for it, and create no device.
         await vswitchd.wait_until_current(self._switch.endpoint, VSWITCHD_RECONNECT)
-        await netns.in_thread(lambda: host_services.wait_until_configured(nic))
-        note = await netns.in_thread(lambda: _first_note(uplink, nic))
+        await netns.in_thread(partial(host_services.wait_until_configured, nic))
+        nic = await netns.in_thread(partial(find_device, nic.name)) or nic  # the service may have changed its MAC and MTU
+        note = await netns.in_thread(partial(_first_note, uplink, nic))
         gateways = {one.ifindex: one.configuration.gateways for one in (note, *note.vlan_notes)}
         began = asyncio.get_running_loop().time()
         if no_answer := await reachable.probe(gateways, self._probe_api, SLOWDOWN * PROBE_TIMEOUT):
@@ -166,7 +167,7 @@ class Takeover:
         await self._wait_for_switch(lambda: _has_mac(vlan_note.bridge, vlan_note.mac), f"made the port {vlan_note.bridge}")
         await vswitchd.answers(self._switch, note.bridge)
         note = await netns.in_thread(partial(_prepare, note, vlan_note.nic, vlan_note.bridge, self._switch.userspace))
-        note = await netns.in_thread(partial(host_services.release_vlan, note, vlan_note))
+        note = await netns.in_thread(partial(host_services.keep_vlan_name_servers, note, vlan_note))
         await self.move(vlan_note)
         return note
 

@@ -147,7 +147,7 @@ class Uplinks:
         for network, uplink in wanted.items():
             if network not in self._taken:
                 await self._isolated(self._try_to_take(uplink))
-        for network in self.reports.keys() - wanted.keys() - self._taken.keys():
+        for network in self.reports.keys() - wanted.keys() - self._taken.keys() if wanted_is_known else ():
             await netns.in_thread(partial(vlan.remove_created, self.reports.pop(network).nic))
             self._retries.pop(network, None)
             self.changes.changed()

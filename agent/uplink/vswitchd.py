@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import math
+import socket
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager, suppress
 from pathlib import Path
@@ -33,8 +34,9 @@ async def until_lost(switch: Switch, bridge: str) -> None:
     """Returns when the switch has been away for too long. Its end closes the connection to *bridge*; echo requests show if it hangs."""
 
     async def needs_database() -> None:
-        if not switch.connected:
-            raise ConnectionError
+        if not switch.connected:  # a starved agent may be slow to connect to one that runs
+            with socket.socket(socket.AF_UNIX, socket.SOCK_STREAM | socket.SOCK_NONBLOCK) as database:
+                database.connect(str(database_socket(switch)))
 
     away = 0.0
     while away < (MAX_HANDOVER if database_socket(switch).with_name(HANDOVER).exists() else MAX_AWAY):

@@ -17,6 +17,7 @@ from ovnloom.agent.uplink.dbus import _Reader, _write, message, types
         ("(ia(iay))", (7, [(2, [10, 1, 0, 1]), (10, [253, 0])])),
         ("a(sb)", [("corp.example", 1), ("", 0)]),
         ("a(yv)", []),
+        ("a{sa{su}}", [("ipv4", [("prefix", 32)]), ("ipv6", [])]),
     ],
 )
 @pytest.mark.parametrize("before", [0, 1, 5])

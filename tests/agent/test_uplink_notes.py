@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+from dataclasses import replace
 from pathlib import Path
 
 from ovnloom.agent.uplink.note import BOOT_ID_FILE, TakeoverNote, TakeoverNotes
@@ -50,3 +51,15 @@ def test_the_format_of_a_note_stays(tmp_path: Path) -> None:
     assert TakeoverNotes(tmp_path).get("office") == note
     TakeoverNotes(tmp_path).write(note)
     assert json.loads(file.read_text()) == written
+
+
+def test_newer_fields_add_no_key_that_an_older_agent_would_refuse(tmp_path: Path) -> None:
+    notes, plain = TakeoverNotes(tmp_path), TakeoverNote("office", "eth0", 2, "br-office", "eth0", 1450)
+    notes.write(plain)
+    keys = json.loads(notes.path("office").read_text()).keys()
+    newer = replace(
+        plain, networkd_runs=True, connection="c", rules=(Message(b"\2", ((6, b"d"),)),), dhcp_options="350103", warnings=("w",)
+    )
+    notes.write(newer)
+    assert json.loads(notes.path("office").read_text()).keys() == keys
+    assert notes.get("office") == replace(newer, boot_id=BOOT_ID_FILE.read_text().strip())

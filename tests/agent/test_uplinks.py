@@ -169,6 +169,28 @@ async def test_a_rule_that_names_the_nic_applies_to_the_bridge(a_node: Node, a_w
     sh("ip", "rule", "delete", "priority", "70")
 
 
+async def test_a_route_that_nobody_refreshes_does_not_expire(a_node: Node, a_wire: Wire) -> None:
+    """Network services process router advertisements themselves, until they are told to ignore the NIC."""
+    sh("ip", "-6", "route", "add", "fd00:7::/64", "via", "fd00:1::1", "proto", "ra", "expires", "600")
+    with sysctls({"ipv6/conf/eth0/accept_ra": "0"}):
+        async with running(a_node) as made:
+            await taken(made)
+            shown = sh("ip", "-6", "route", "show", "fd00:7::/64")
+            await given_back(made)
+    sh("ip", "-6", "route", "delete", "fd00:7::/64")
+    assert "br-office" in shown and "expires" not in shown
+
+
+async def test_a_bus_that_cannot_be_used_is_a_warning(a_node: Node, a_wire: Wire) -> None:
+    dbus.BUS.symlink_to(a_node.home / "db.sock")  # it answers, but not as a bus
+    async with running(a_node) as made:
+        made.want([OFFICE])
+        await until(made, lambda: "office" in made.reports)
+        report = made.reports["office"]
+        await given_back(made)
+    assert not report.error and "mark the NIC as unmanaged" in report.warning
+
+
 async def test_slowness_is_no_failure(a_node: Node, a_wire: Wire, monkeypatch: pytest.MonkeyPatch) -> None:
     """During the check the agent does not run, then ovs-vswitchd does not, each for longer than the probes may take."""
     monkeypatch.setattr(takeover, "PROBE_TIMEOUT", 1.0)

@@ -75,6 +75,11 @@ def give_back_as_ovs_ovn(a_node: Node, *options: str) -> str:
     return subprocess.run(words, env=ENVIRONMENT, stdout=subprocess.PIPE, text=True, check=True).stdout
 
 
+def ip(lines: str, namespace: str = "") -> None:
+    """Runs the commands of ip(8) in *lines* in one process."""
+    subprocess.run(["ip", *(["-n", namespace] if namespace else []), "-batch", "-"], input=lines + "\n", text=True, check=True)
+
+
 def addresses(device: str) -> set[str]:
     shown = json.loads(sh("ip", "-j", "address", "show", "dev", device, check=False) or "[{}]")[0].get("addr_info", [])
     return {f"{address['local']}/{address['prefixlen']}" for address in shown if address["scope"] == "global"}

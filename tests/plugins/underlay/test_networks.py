@@ -44,6 +44,14 @@ def test_status_says_which_nodes_are_in(cluster: FakeCluster) -> None:
     assert status(cluster, PROVIDER_NETWORKS, "net1")["ready"] is True
 
 
+def test_what_a_takeover_could_not_keep_is_a_warning(cluster: FakeCluster) -> None:
+    degraded = in_network("n2", "192.0.2.2")
+    degraded["metadata"]["annotations"] = {report_key("net1", "warning"): "nobody renews the lease"}
+    cluster.apply(degraded)
+    assert conditions(cluster)["n2"][0] == "True" and conditions(cluster)["n2"][1].endswith("; but nobody renews the lease")
+    assert "node n2: nobody renews the lease" in str(cluster.events)
+
+
 def test_a_node_that_is_excluded_is_not_waited_for(cluster: FakeCluster) -> None:
     cluster.apply(network(excludeNodes=["n3"]))
     assert status(cluster, PROVIDER_NETWORKS, "net1")["ready"] is True

@@ -92,6 +92,9 @@ def test_a_node_says_how_it_is_in_the_network() -> None:
     failed = {"office": UplinkReport("eth1", error="the gateway does not answer")}
     assert changes(there, [office], failed) == NodePatch(gone, {f"office.{MARK}/err_mesg": "the gateway does not answer"})
     assert changes(node(**{f"office.{MARK}/err_mesg": "old"}), [office], ready) == NodePatch(labels, {f"office.{MARK}/err_mesg": None})
+    degraded = {"office": UplinkReport("eth1", 9000, warning="nobody renews the lease")}
+    assert (patch := changes(node(), [office], degraded)) and patch.annotations == {f"office.{MARK}/warning": "nobody renews the lease"}
+    assert changes(node(**patch.annotations), [office], ready) == NodePatch(labels, {f"office.{MARK}/warning": None})
 
 
 async def test_the_agent_of_a_node_takes_nics_once_it_knows_the_networks() -> None:
