@@ -49,7 +49,7 @@ def test_what_a_takeover_could_not_keep_is_a_warning(cluster: FakeCluster) -> No
     degraded["metadata"]["annotations"] = {report_key("net1", "warning"): "nobody renews the lease"}
     cluster.apply(degraded)
     assert conditions(cluster)["n2"][0] == "True" and conditions(cluster)["n2"][1].endswith("; but nobody renews the lease")
-    assert "node n2: nobody renews the lease" in str(cluster.events)
+    assert "node n2: nobody renews the lease" in [failure.message for failure in cluster.failures]
 
 
 def test_a_node_that_is_excluded_is_not_waited_for(cluster: FakeCluster) -> None:
