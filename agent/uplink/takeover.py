@@ -85,7 +85,8 @@ class Takeover:
         # An ovs-vswitchd that has not seen the previous bridge go would take the new one for it, and create no device.
         await vswitchd.wait_until_current(self._switch.endpoint, VSWITCHD_RECONNECT)
         await netns.in_thread(partial(host_services.wait_until_configured, nic))
-        nic = await netns.in_thread(partial(find_device, nic.name)) or nic  # the service may have changed its MAC and MTU
+        current = await netns.in_thread(partial(find_device, nic.name))  # the service may have changed its MAC and MTU
+        nic = current or nic
         note = await netns.in_thread(partial(_first_note, uplink, nic))
         gateways = {one.ifindex: one.configuration.gateways for one in (note, *note.vlan_notes)}
         began = asyncio.get_running_loop().time()
