@@ -56,7 +56,7 @@ def find(pod_uid: str, sockets: Iterable[Path] = SOCKETS) -> Runtime | None:
 def _call(path: Path, method: str, request: bytes) -> bytes:
     """The answer; empty if the call failed. The status is not read, because that would need HPACK's tables. Raises ``OSError``."""
     headers = {":method": "POST", ":scheme": "http", ":path": f"/runtime.v1.RuntimeService/{method}", ":authority": "localhost"}
-    headers |= {"content-type": "application/grpc", "te": "trailers"}
+    headers |= {"content-type": "application/grpc", "te": "trailers"}  # codespell:ignore te
     block = b"".join(bytes([0, len(name), *name.encode(), len(value), *value.encode()]) for name, value in headers.items())
     with socket.socket(socket.AF_UNIX) as connection, connection.makefile("rb") as stream:
         connection.settimeout(TIMEOUT)
