@@ -35,7 +35,7 @@ spec:
           securityContext:
             {{- include "ovnloom.cniRights" . | nindent 12 }}
           resources:
-            requests: {cpu: 10m, memory: 16Mi}
+            requests: {cpu: 10m, memory: 20Mi}
           {{- if $ask }}
           restartPolicy: Always  # it stays beside the agent, and follows changes of the node
           env:
