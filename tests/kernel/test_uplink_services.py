@@ -325,12 +325,12 @@ async def test_a_bond_with_vlans_under_network_manager(a_node: Node, a_wire: Wir
             wait(lambda: not unreachable(a_wire, pairs), "a working bond")
             async with running(a_node, walk := Walk(a_wire, pairs)) as made:
                 await taken(made, replace(OFFICE, nic="bond0", vlan_devices=frozenset({"bond0.10"})))
-                sh("systemctl", "restart", "NetworkManager")
-                await eventually(lambda: "ens5:connected" in sh("nmcli", "-t", "-f", "DEVICE,STATE", "device"), "NetworkManager")
+                assert not walk.gaps and not unreachable(a_wire, pairs)
+                sh("systemctl", "restart", "NetworkManager")  # it recreates the VLAN interface, so the agent starts over
+                await eventually(lambda: walk.steps.count("finish") == 2, "second takeover")
                 assert not unreachable(a_wire, pairs) and "bond0.10" not in sh("ip", "link")
                 await eventually(lambda: "10.6.10.53" in RESOLV_CONF.read_text(), "name server")
                 await given_back(made)
-            assert not walk.gaps and walk.steps.count("note") == 1
             await eventually(lambda: not unreachable(a_wire, pairs), "a working bond")
             assert {f"{name}:activated" for name in (*profiles, "eth7")} <= set(sh("nmcli", "-t", "-f", "NAME,STATE", "connection").split())
         finally:
