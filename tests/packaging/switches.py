@@ -143,6 +143,7 @@ def two_nodes(root: Path, datapath: str, logs: Path) -> Iterator[SwitchNode]:
         for node in nodes:
             for link, block in (("eth0", "192.0.2"), ("tun0", "198.51.100")):
                 node.box.shell(f"ip address add {block}.{node.number}/24 dev {link}; ip link set {link} up")
+        stack.callback(print_logs, logs)
         shutil.copytree(RELEASED, two.box.path("/tmp/released"))
         one.box.start("start-db.sh", logs / "central", CENTRAL)
         wait_for(lambda: Path(one.box.path("/tmp/run/ovnsb_db.caught-up")).exists())
@@ -155,6 +156,12 @@ def two_nodes(root: Path, datapath: str, logs: Path) -> Iterator[SwitchNode]:
         wait_for(two.reaches_other_pod)
         wait_for(lambda: connects(two))
         yield two
+
+
+def print_logs(logs: Path) -> None:
+    """For the report of a test that fails."""
+    for log in sorted(logs.iterdir(), key=lambda file: file.stat().st_mtime)[-3:]:
+        print(log.name, *log.read_text().splitlines()[-25:], sep="\n")
 
 
 def connects(node: SwitchNode) -> bool:
@@ -192,6 +199,8 @@ def traffic(node: SwitchNode) -> Iterator[Losses]:
     finally:
         ping.end()
         held = tcp.end()
-    counts = json.loads(held)
+        print_logs(node.logs)
+    counts, lost = json.loads(held), sorted(set(range(first, last)) - set(answered()))
+    print(f"TCP: {counts}; of the pings {first} to {last}, {len(lost)} were lost: {lost[:1] + lost[-1:]}")
     assert counts["sent"] == counts["came"] > 0
-    losses.pings = len(set(range(first, last)) - set(answered()))
+    losses.pings = len(lost)

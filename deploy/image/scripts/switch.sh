@@ -4,7 +4,6 @@
 # The kernel's datapath forwards known flows while no ovs-vswitchd runs. A new one would empty it, and drop everything until ovn-controller has
 # given it flows. So it starts with flow-restore-wait, and leaves the datapath alone until it has the flows of the one before, or new ones.
 RESTORED=$T/restored # exists when ovn-controller may connect to the switch that runs
-MAX_HOLD=20          # seconds that a switch without saved flows waits for ovn-controller's; meanwhile no bridge takes new connections
 WAIT_BEFORE_CLEAR=1000 # ms in which ovn-controller completes its flows, before it replaces those that work
 
 # The bridges of physical networks have NICs of the node, often its only one. Addresses move there only while kube-ovn-cni runs, so after a
@@ -36,6 +35,9 @@ add_required_flows() { # fails until the switch and its database have answered t
   done
 }
 kernel_has_flows() { [ "$DATAPATH_TYPE" = system ] && [[ $(ovs-dpctl show ovs-system 2>/dev/null) =~ flows:\ [1-9] ]]; }
+max_hold() { # seconds that a switch without saved flows waits for ovn-controller's. No bridge takes new connections meanwhile
+  if [ "$(vsctl list-br)" = br-int ]; then echo 300; else echo 20; fi # another bridge may be the way to the southbound database
+}
 retry() { # retry PID COMMAND…: until it succeeds; false if PID has ended
   until "${@:2}"; do
     nap 1
@@ -59,17 +61,18 @@ prepare_switch() {
 }
 run_switch() { log_to openvswitch/ovs-vswitchd && exec ovs-vswitchd "${LOGGING[@]}" --pidfile --overwrite-pidfile unix:$R/db.sock; }
 started_switch() {
-  local restored release=(remove Open_vSwitch . other_config flow-restore-wait)
+  local restored seconds release=(remove Open_vSwitch . other_config flow-restore-wait)
   local delay=(set Open_vSwitch . "external_ids:ovn-ofctrl-wait-before-clear=$WAIT_BEFORE_CLEAR")
   retry "$1" restore_flows "$1" && retry "$1" add_required_flows || return 1
   end_daemon ovn-controller # after a crash: a new one connects at once, and is sure to come after the marker of flows.py
   if ((restored == 0)); then
     release+=(-- "${delay[@]}")
   elif kernel_has_flows; then
-    log "there are no saved flows: the kernel's stay until ovn-controller has written new ones, for at most $MAX_HOLD s"
+    seconds=$(max_hold)
+    log "there are no saved flows: the kernel's stay until ovn-controller has written new ones, for at most $seconds s"
     vsctl "${delay[@]}"
     touch $RESTORED
-    timeout $MAX_HOLD ./flows.py replaced
+    timeout "$seconds" ./flows.py replaced
   fi
   kill -0 "$1" 2>/dev/null && retry "$1" vsctl "${release[@]}" || return 1
   [ -z "$TUNNEL_NIC" ] || take_addresses "$1"
