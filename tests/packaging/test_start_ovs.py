@@ -321,6 +321,15 @@ def test_the_nic_of_a_physical_network_serves_the_node_after_a_boot(node: Node) 
     assert "br-office" not in node.vsctl("list-br").split() and node.addresses("eth0") == ["192.0.2.1/24"]
 
 
+def test_the_nic_of_a_physical_network_serves_the_node_when_no_pod_follows(node: Node) -> None:
+    """There is no kube-ovn-cni here that could give it back."""
+    node.start(**SOURCES)
+    node.wait_running()
+    take_nic(node)
+    node.end()
+    assert node.addresses("eth0") == ["192.0.2.1/24"] and "default via 192.0.2.254 dev eth0" in node.box.shell("ip route")
+
+
 def test_the_nic_of_a_physical_network_serves_the_node_if_the_configuration_is_lost(node: Node) -> None:
     node.start(**SOURCES)
     node.wait_running()
