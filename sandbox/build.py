@@ -104,7 +104,10 @@ def image_steps(cache: Cache, before: Sequence[Step], *, with_product: bool) -> 
         steps.append(Step("images of Kubernetes and its suite", partial(images.build_support, cache), needs))
     if with_product and product.exists() and not product.fresh(cache):
         log = fresh_log(cache, "product")
-        needs = among("Debian folder product", "pause")  # pause compiles the C library that the CNI plugin needs too
+        needs = among("Debian folder product")
+        if among("pause"):  # it compiles the C library, which the CNI plugin has to wait for
+            steps.append(Step("libraries of ovnloom", partial(product.build_dependencies, cache, log), needs, log))
+            needs = (steps[-1].name, "pause")
         steps.append(Step("image of ovnloom", partial(product.build_product, cache, log), needs, log))
     return steps
 

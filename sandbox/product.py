@@ -208,35 +208,45 @@ def fix_modes(folder: Path) -> None:
         os.utime(path, (EPOCH, EPOCH))
 
 
+def build_dependencies(cache: Cache, log: Path) -> None:
+    """Puts the Dockerfile's slowest stage into buildah's cache. It does not need the CNI programs, so it need not wait for them."""
+    run_dockerfile(cache, log, stage_context(cache), "--target", "dependencies")
+
+
 def build_with_buildah(cache: Cache, log: Path) -> None:
     """All layers, by the Dockerfile, into the layout."""
+    context, tag = stage_context(cache), "localhost/ovnloom:dev"
+    run([sys.executable, "-m", "ovnloom.cni.build", context / "build" / "cni", oci.architecture()], cwd=CHECKOUT, log=log)
+    run_dockerfile(cache, log, context, "-t", tag)
+    layout = layout_of(cache)
+    (layout.folder / "index.json").unlink(missing_ok=True)  # blobs stay: only new ones are written
+    Buildah(cache, log)("push", "--disable-compression", tag, f"oci:{layout.folder}:dev")
+
+
+def run_dockerfile(cache: Cache, log: Path, context: Path, *options: str) -> None:
     folder = cache.images / "product"
     buildah = Buildah(cache, log)
-    context = stage_context(folder / "context", log)
+    fix_modes(context)
     base = import_base(cache, buildah)
     trust = host.TRUST.resolve()
     pip = folder / "pip.conf"
     pip.write_text(host.pip_configuration(Path(sys.executable)) + (f"cert = {host.TRUST}\n" if trust.exists() else ""))
     pip.chmod(0o600)
     volumes = ["--volume", f"{pip}:/etc/pip.conf:ro"] + (["--volume", f"{trust}:{host.TRUST}:ro"] if trust.exists() else [])
-    tag, dockerfile = "localhost/ovnloom:dev", context / DOCKERFILE.relative_to(CHECKOUT)
+    dockerfile = context / DOCKERFILE.relative_to(CHECKOUT)
     # newer buildah would raise the limits of the build beyond the machine's own, which not every root may
     limits = [f"--ulimit={name}={soft}:{hard}" for name, (soft, hard) in LIMITS.items()]
     buildah(
-        "bud", "--isolation", "chroot", "--layers", *volumes, *limits, "--build-arg", f"BASE={base}", "-t", tag, "-f", dockerfile, context
+        "bud", "--isolation", "chroot", "--layers", *volumes, *limits, "--build-arg", f"BASE={base}", *options, "-f", dockerfile, context
     )
-    layout = layout_of(cache)
-    (layout.folder / "index.json").unlink(missing_ok=True)  # blobs stay: only new ones are written
-    buildah("push", "--disable-compression", tag, f"oci:{layout.folder}:dev")
 
 
-def stage_context(folder: Path, log: Path) -> Path:
-    """The build's context: a copy of what the Dockerfile takes, and the CNI programs."""
+def stage_context(cache: Cache) -> Path:
+    """The build's context: a copy of what the Dockerfile takes from the checkout."""
+    folder = cache.images / "product" / "context"
     shutil.rmtree(folder, ignore_errors=True)
     for name in sorted({*SOURCES, *DEPENDENCIES}):
         copy(CHECKOUT / name, folder / name)
-    run([sys.executable, "-m", "ovnloom.cni.build", folder / "build" / "cni", oci.architecture()], cwd=CHECKOUT, log=log)
-    fix_modes(folder)
     return folder
 
 

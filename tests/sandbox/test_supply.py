@@ -17,7 +17,7 @@ from threading import Thread
 
 import pytest
 
-from ovnloom.sandbox import conda, golang, oci, supply
+from ovnloom.sandbox import build, conda, golang, oci, supply
 from ovnloom.sandbox.command import run
 from ovnloom.sandbox.download import NotPublished
 from ovnloom.sandbox.paths import CHECKOUT, Cache
@@ -66,6 +66,16 @@ def test_packages_have_all_programs_of_their_module() -> None:
     modules = {one.name: one for one in (*golang.modules(), golang.kubeadm(), golang.helm3())}
     for (_, name), packages in conda.PACKAGES.items():
         assert sorted(program for package in packages for program in package.programs) == sorted(modules[name].programs)
+
+
+def test_only_the_last_stages_of_the_image_wait_for_the_c_library(tmp_path: Path) -> None:
+    cache = Cache(tmp_path)
+    needs = {step.name: set(step.needs) for step in build.image_steps(cache, build.base_steps(cache), with_product=True)}
+    assert needs == {
+        "images of Kubernetes and its suite": {"Debian folder node", "pause", build.ASSEMBLED},
+        "libraries of ovnloom": {"Debian folder product"},
+        "image of ovnloom": {"libraries of ovnloom", "pause"},
+    }
 
 
 def test_up_needs_no_library_of_the_product() -> None:
