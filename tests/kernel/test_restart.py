@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 import subprocess
 from collections.abc import Iterator
 
@@ -13,8 +14,6 @@ from tests.packaging.switches import SwitchNode, traffic, two_nodes
 
 pytestmark = pytest.mark.kernel
 
-ZONES = ("ovs-vsctl", "get", "Bridge", "br-int", "external_ids")
-
 
 @pytest.fixture(scope="module")
 def node(tmp_path_factory: pytest.TempPathFactory) -> Iterator[SwitchNode]:
@@ -23,14 +22,18 @@ def node(tmp_path_factory: pytest.TempPathFactory) -> Iterator[SwitchNode]:
         yield second
 
 
+def conntrack_zones(node: SwitchNode) -> dict[str, str]:
+    return dict(re.findall(r'ct-zone-(\w+)="(\d+)"', node.box.run("ovs-vsctl", "get", "Bridge", "br-int", "external_ids")))
+
+
 def test_a_handover_loses_nothing(node: SwitchNode) -> None:
-    old, zones = node.owner, node.box.run(*ZONES)
+    old, zones = node.owner, conntrack_zones(node)
     with traffic(node) as lost:
         new = node.start()
         new.wait_started()
         old.end()
     assert lost.pings == 0 and new.runs_all()
-    assert "ct-zone-pod2" in zones and node.box.run(*ZONES) == zones
+    assert "pod2" in zones and conntrack_zones(node) == zones
 
 
 def test_an_end_and_a_later_start_lose_nothing(node: SwitchNode) -> None:
