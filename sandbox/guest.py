@@ -7,19 +7,20 @@ import fcntl
 import os
 import shlex
 import signal
+import sys
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from functools import cache
 from pathlib import Path
 
 from ovnloom.sandbox.command import CommandFailed, Word, run, succeeds
-from ovnloom.sandbox.paths import point
+from ovnloom.sandbox.paths import HERE, point
 from ovnloom.sandbox.ready import until
 
 QEMU = "qemu-system-x86_64"
-BOOT = 900.0  # seconds that a boot may take on a busy host without KVM
+BOOT = 600.0  # seconds that a boot may take on a busy host without KVM
 # The emulator translates code again for each address at which it is mapped, and empties its TLB at each context switch.
-EMULATED = ("norandmaps", "mitigations=off", "preempt=none", "highres=off", "psi=0", "init_on_alloc=0", "tsc=reliable")
+EMULATED = ("norandmaps", "mitigations=off", "preempt=none", "highres=off", "psi=0", "init_on_alloc=0", "tsc=reliable", "no_timer_check")
 PATIENT = tuple(f"systemd.default_{what}_sec={BOOT:.0f}" for what in ("device_timeout", "timeout_start"))
 SHARE = "trans=virtio,version=9p2000.L,msize=512000,ro"  # options of mount(8) for a folder of the host
 SSH = ("BatchMode=yes", "StrictHostKeyChecking=no", "UserKnownHostsFile=/dev/null", "LogLevel=ERROR", "KexAlgorithms=curve25519-sha256")
@@ -110,22 +111,24 @@ class Guest:
         return ["env", "-C", str(self.folder), "ssh", "-F", "none", "-i", str(self.image / "key"), "-S", "ssh", *options, *words]
 
     def connect(self) -> None:
-        """Returns when the guest takes commands. One connection holds the serial port, and all commands share it. Raises ``TooLate``."""
-        master = self._ssh("-o", "ConnectTimeout=30", "-o", "ProxyCommand=socat - UNIX:control", "-MNf", "root@guest")
+        """Returns when the guest takes commands. One connection holds the serial port, and all commands share it.
 
-        def connected() -> bool:
-            if self.pid is None:
-                raise CommandFailed([self.name], 1, f"{self.name} is powered off")
-            (self.folder / "ssh").unlink(missing_ok=True)
-            with contextlib.suppress(CommandFailed):
-                run(["ip", "netns", "exec", self.space, *master], log=self.folder / "ssh.log")
-                return True
-            return False
-
+        Raises ``CommandFailed`` with the end of the guest's console.
+        """
+        if self.pid is None:
+            raise CommandFailed([self.name], 1, f"{self.name} is powered off")
+        proxy = f"ProxyCommand={shlex.join([sys.executable, '-IS', str(HERE / 'programs' / 'serial.py')])}"
+        master = self._ssh("-o", proxy, "-o", "ProxyUseFdpass=yes", "-MNf", "root@guest")
         with (self.folder / "ssh.lock").open("w") as lock:
             fcntl.flock(lock, fcntl.LOCK_EX)
-            if not succeeds(self._ssh("-O", "check", "root@guest")):
-                until(connected, f"an answer of {self.name} (its console: {self.folder / 'console'})", BOOT)
+            if succeeds(self._ssh("-O", "check", "root@guest")):
+                return
+            (self.folder / "ssh").unlink(missing_ok=True)
+            try:
+                run(["ip", "netns", "exec", self.space, *master], log=self.folder / "ssh.log", timeout=BOOT)
+            except CommandFailed as error:
+                console = (self.folder / "console").read_text(errors="replace")
+                raise CommandFailed(["ssh", self.name], error.code, f"{console}\n{error.output}") from error
 
     def argv(self, *words: str, terminal: bool = False) -> list[str]:
         """The command line that runs *words* in the guest. Each stays one word."""

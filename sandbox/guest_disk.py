@@ -15,7 +15,7 @@ from ovnloom.sandbox.progress import Board, Step, run_steps
 
 SCRIPT = HERE / "programs" / "guest-disk.sh"
 RELEASES: dict[Kernel, str] = {"debian13": "trixie", "debian12": "bookworm"}
-PROGRAMS = {QEMU: "qemu-system-x86", "qemu-img": "qemu-utils", "ssh": "openssh-client", "socat": "socat", "mke2fs": "e2fsprogs"}
+PROGRAMS = {QEMU: "qemu-system-x86", "qemu-img": "qemu-utils", "ssh": "openssh-client", "mke2fs": "e2fsprogs"}
 
 
 @dataclass(frozen=True, slots=True)

@@ -31,16 +31,26 @@ printf '/busybox mount -t ext4 /dev/vda /new\nexec /busybox switch_root /new /sb
 chmod +x "$initrd/init"
 (cd "$initrd" && find . | busybox cpio -o -H newc) >"$out/initrd"
 
-# Commands come by ssh over a serial port, so they work while the guest's network does not. The empty line waits for a client.
+# Commands come by ssh over a serial port, so they work while the guest's network does not. serial.py is the other end.
 ssh-keygen -q -t ed25519 -N '' -C guest -f "$out/key"
 install -D -m 600 "$out/key.pub" "$root/root/.ssh/authorized_keys"
+cat >"$root/usr/local/sbin/control" <<'END'
+#!/bin/sh
+exec <>/dev/virtio-ports/control >&0
+echo # blocks until the host is connected
+while read -r line; do
+  printf '%s\n' "$line"
+  [ "$line" != sshd ] || exec /usr/sbin/sshd -i -o UsePAM=no -o MaxSessions=200 -o LoginGraceTime=0
+done
+END
+chmod +x "$root/usr/local/sbin/control"
 cat >"$root/etc/systemd/system/control.service" <<'END'
 [Unit]
 BindsTo=dev-virtio\x2dports-control.device
 After=dev-virtio\x2dports-control.device
 StartLimitIntervalSec=0
 [Service]
-ExecStart=/bin/sh -c 'exec 3<>/dev/virtio-ports/control; echo >&3; exec /usr/sbin/sshd -i -o UsePAM=no -o MaxSessions=200 <&3 >&3 3>&-'
+ExecStart=/usr/local/sbin/control
 RuntimeDirectory=sshd
 RuntimeDirectoryPreserve=yes
 Restart=always
