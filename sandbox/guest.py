@@ -24,6 +24,7 @@ EMULATED = ("norandmaps", "mitigations=off", "preempt=none", "highres=off", "psi
 PATIENT = tuple(f"systemd.default_{what}_sec={BOOT:.0f}" for what in ("device_timeout", "timeout_start"))
 SHARE = "trans=virtio,version=9p2000.L,msize=512000,ro"  # options of mount(8) for a folder of the host
 SSH = ("BatchMode=yes", "StrictHostKeyChecking=no", "UserKnownHostsFile=/dev/null", "LogLevel=ERROR", "KexAlgorithms=curve25519-sha256")
+KEEP_ALIVE = ("-o", "ServerAliveInterval=20", "-o", "ServerAliveCountMax=9")  # commands in a guest that has crashed fail
 
 
 @cache
@@ -34,7 +35,7 @@ def has_kvm() -> bool:
 
 @dataclass(frozen=True, slots=True)
 class Hardware:
-    """*nics*: MAC -> QEMU's ``-netdev`` without an id. *disks*: raw images, of which the guest gets copies on write, as vdb, vdc, ….
+    """*cpus*: with KVM. *nics*: MAC -> QEMU's ``-netdev`` without an id. *disks*: raw images, which become vdb, vdc, … by copy on write.
 
     *shares*: tag -> a folder of the host, which the guest can mount read-only with ``SHARE``. *options*: of the kernel.
     """
@@ -76,7 +77,8 @@ class Guest:
         kvm = has_kvm()
         options = ["console=ttyS0", "quiet", f"systemd.hostname={self.name}", *PATIENT, *hardware.options, *(() if kvm else EMULATED)]
         words: list[Word] = [QEMU, *(("-accel", "kvm", "-cpu", "host") if kvm else ("-accel", "tcg,tb-size=1536", "-cpu", "Nehalem"))]
-        words += ["-smp", str(hardware.cpus), "-m", str(hardware.megabytes), "-nodefaults", "-display", "none"]
+        # With several emulated processors, the kernel sometimes panics when it patches its own code.
+        words += ["-smp", str(hardware.cpus if kvm else 1), "-m", str(hardware.megabytes), "-nodefaults", "-display", "none"]
         words += ["-kernel", self.image / "vmlinuz", "-initrd", self.image / "initrd", "-append", " ".join(options)]
         for number in range(1 + len(hardware.disks)):
             words += ["-drive", f"file=disk{number},if=none,id=disk{number},cache=unsafe"]
@@ -118,7 +120,7 @@ class Guest:
         if self.pid is None:
             raise CommandFailed([self.name], 1, f"{self.name} is powered off")
         proxy = f"ProxyCommand={shlex.join([sys.executable, '-IS', str(HERE / 'programs' / 'serial.py')])}"
-        master = self._ssh("-o", proxy, "-o", "ProxyUseFdpass=yes", "-MNf", "root@guest")
+        master = self._ssh("-o", proxy, "-o", "ProxyUseFdpass=yes", *KEEP_ALIVE, "-MNf", "root@guest")
         with (self.folder / "ssh.lock").open("w") as lock:
             fcntl.flock(lock, fcntl.LOCK_EX)
             if succeeds(self._ssh("-O", "check", "root@guest")):
