@@ -38,14 +38,20 @@ def version_of(cache: Cache) -> str:
     return run([cache.bin / "current" / "kubelet", "--version"]).split()[-1]
 
 
+def etcd_tag(cache: Cache) -> str:
+    """The tag of the image with the etcd in use. kubeadm chooses etcd's flags by it."""
+    return run([cache.bin / "current" / "etcd", "--version"]).split()[2] + "-0"
+
+
 def settings(plan: Plan, pods: str) -> str:
     """What ``kubeadm init --config`` reads; *pods* is ``--pod-network-cidr``. Nodes in containers need more."""
     version = version_of(plan.cache)
     own = {"apiVersion": "kubeadm.k8s.io/v1beta4"}
+    etcd = {"local": {**NO_FSYNC, "imageTag": etcd_tag(plan.cache)}}
     networking = {"podSubnet": pods, "serviceSubnet": plan.services}
     documents: list[dict[str, object]] = [
         {**own, "kind": "InitConfiguration", "localAPIEndpoint": {"advertiseAddress": plan.address(1)}},
-        {**own, "kind": "ClusterConfiguration", "kubernetesVersion": version, "networking": networking, "etcd": {"local": NO_FSYNC}},
+        {**own, "kind": "ClusterConfiguration", "kubernetesVersion": version, "networking": networking, "etcd": etcd},
     ]
     of_containers: list[dict[str, object]] = [
         {
@@ -74,7 +80,7 @@ def fill(program: str, cache: Cache, folder: Path) -> None:
 
 def archives(cache: Cache, program: Path) -> list[Path]:
     """The images that kubeadm asks for and other beds do not have; *program* is kubeadm."""
-    folder = cache.images / IMAGES / key_of(node_root().key(), (cache.bin / "current").resolve().name)
+    folder = cache.images / IMAGES / key_of(node_root().key(), (cache.bin / "current").resolve().name, etcd_tag(cache))
     for old in folder.parent.glob("*"):
         if old != folder:
             shutil.rmtree(old)
@@ -83,10 +89,10 @@ def archives(cache: Cache, program: Path) -> list[Path]:
     for name in run([program, "config", "images", "list", "--kubernetes-version", version_of(cache)]).split():
         if name not in there:
             short = name.rpartition("/")[2].partition(":")[0]
-            below = node_root() if short in ("kube-proxy", "etcd") else None  # for iptables and for libc
+            name = f"{name.rpartition(':')[0]}:{etcd_tag(cache)}" if short == "etcd" else name
             made.append(folder / f"{short}.tar")
-            image = images.recent_coredns(name) if short == "coredns" else Support(short, name, partial(fill, short), below)
-            images.write_archive(cache, image, made[-1])
+            on_debian = Support(short, name, partial(fill, short), node_root())  # for libc's loader, and for iptables
+            images.write_archive(cache, images.recent_coredns(name) if short == "coredns" else on_debian, made[-1])
     return made
 
 
