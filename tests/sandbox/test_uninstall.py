@@ -52,7 +52,7 @@ def ledger(bed: Plan) -> list[list[str]]:
 
 def test_it_goes_and_comes_again(bed: Plan) -> None:
     """What docs/uninstall.md says, done: first with Helm 4, then with Helm 3."""
-    uninstall, new_wires, everything = blocks((CHECKOUT / "docs/uninstall.md").read_text(), "sh")
+    uninstall, _, new_wires, everything = blocks((CHECKOUT / "docs/uninstall.md").read_text(), "sh")
     upgrade = blocks((CHECKOUT / "docs/upgrade.md").read_text(), "sh")[0].partition("#")[0] + "--wait"
     with_helm_3 = f"PATH={helm3().parent}:$PATH\n"
 
