@@ -163,6 +163,7 @@ def run_all(plan: Plan, board: Board, *, install: bool) -> dict[str, int]:
     build.build_for_tests(plan.cache, board)
     build.build_suite(plan.cache, board)
     codes = {WITHOUT_CLUSTER.name: run_pytest(plan, first_attempt(plan, WITHOUT_CLUSTER))}
+    codes["tests in a guest"] = kernel_tests.run_tests(plan, board, [SLOWEST], kernel="debian13", install=install, again=True)
     plan = prepare(plan, board, "e2e", install=install)
     with ThreadPoolExecutor(1) as pool:
         specs = pool.submit(conformance.run, plan, board, CHOICES["ci"], SPECS_AT_ONCE, attempts=2)

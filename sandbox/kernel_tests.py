@@ -25,7 +25,9 @@ from ovnloom.sandbox.progress import Board, run_steps
 from ovnloom.sandbox.roots import product_root
 
 # tests/kernel runs nowhere else. The others run on the host too, with the userspace datapath.
-TESTS = ("tests/kernel",)
+TESTS = ("tests/kernel", "tests/agent/test_own_address.py")
+MORE_TESTS = ("tests/agent/test_interfaces.py",)  # with OVNLOOM_TESTS=full
+FAILED = 1  # pytest's exit code when tests failed
 TEST_TOOLS = ("hypothesis", "pytest", "pytest-asyncio", "pytest-xdist", "rich")  # of the extra `dev`
 PASSED_ON = ("OVNLOOM_TESTS", "CI_NO_SKIP")
 NICS = {"52:54:00:00:00:05": "hubport,hubid=0", "52:54:00:00:00:06": "hubport,hubid=0"}
@@ -109,8 +111,11 @@ def booting(plan: Plan, kernel: Kernel) -> Iterator[Guest]:
             plan.folder.rmdir()
 
 
-def run_tests(plan: Plan, board: Board, arguments: Sequence[str], *, kernel: Kernel, install: bool) -> int:
-    """Runs pytest with *arguments* in a new guest, and returns its exit code. ``TESTS`` run unless the arguments name others."""
+def run_tests(plan: Plan, board: Board, arguments: Sequence[str], *, kernel: Kernel, install: bool, again: bool = False) -> int:
+    """Runs pytest with *arguments* in a new guest, and returns its exit code. ``TESTS`` run unless the arguments name others.
+
+    *again*: tests that fail get a second attempt.
+    """
     cache = plan.cache
     prepare(cache, board, kernel, install=install)
     checkout, venv = cache.top / "guests" / f"checkout-{plan.name}", venv_of(cache)
@@ -124,13 +129,23 @@ def run_tests(plan: Plan, board: Board, arguments: Sequence[str], *, kernel: Ker
         "LANG": "C.UTF-8",
     }
     python = ["env", "-i", "-C", str(checkout), *(f"{name}={value}" for name, value in told.items()), str(venv / "bin/python")]
-    pytest = [*python, "-m", "pytest", f"--override-ini=testpaths={' '.join(TESTS)}", "-p", "no:cacheprovider", *arguments]
+    paths = TESTS + (MORE_TESTS if told.get("OVNLOOM_TESTS") == "full" else ())
+    pytest = [*python, "-m", "pytest", f"--override-ini=testpaths={' '.join(paths)}", *arguments]
     with cache.lock(f"guest-of-{plan.name}"), booting(plan, kernel) as guest:
         with board.step("a guest with Debian's kernel"):
             # While it boots, the host compiles what it will import.
             copy_checkout(checkout)
             run(in_debian(cache, checkout, *python, "-m", "compileall", "-q", "."), check=False)
-            run(in_debian(cache, checkout, *pytest, "--collect-only"), check=False)
+            run(in_debian(cache, checkout, *pytest, "--collect-only", "--override-ini=cache_dir=/tmp"), check=False)
             guest.run("sh", "-euc", MOUNT, "sh", str(cache.top))
-        sys.stdout.flush()
-        return subprocess.run([*MORTAL, *guest.argv(*pytest, terminal=sys.stdin.isatty())], check=False).returncode
+        code = run_shown(guest, *pytest)
+        if again and code == FAILED:
+            board.say("once more, the tests that failed in the guest")
+            code = run_shown(guest, *pytest, "--last-failed")
+        return code
+
+
+def run_shown(guest: Guest, *words: str) -> int:
+    """Runs *words* in *guest* with our own input and output. Returns the exit code."""
+    sys.stdout.flush()
+    return subprocess.run([*MORTAL, *guest.argv(*words, terminal=sys.stdin.isatty())], check=False).returncode

@@ -1,7 +1,7 @@
 """Two nodes on one wire, each a network namespace with an agent, wireguard-go and a Pod, and a real API server.
 
-With the userspace datapath they have Open vSwitch and OVN. The kernel's datapath is not to be had everywhere: there a VXLAN device of the
-kernel takes its place, whose packets take the same way, and the switch's database has the row that ovn-controller would write.
+They have Open vSwitch and OVN. On a kernel without Open vSwitch, a VXLAN device takes the place of the datapath ``system``: its packets
+take the same way, and the switch's database has the row that ovn-controller would write.
 """
 
 from __future__ import annotations
@@ -121,7 +121,7 @@ class Machine:
         commands = "set Open_vSwitch . " + " ".join(f'external_ids:{key}="{value}"' for key, value in ids.items())
         commands += f" -- add-br br-int -- set Bridge br-int datapath_type={site.datapath} fail_mode=secure"
         self.sh("ip link set eth1 up; ethtool -K eth1 tx off; echo 1 >/proc/sys/net/ipv4/conf/all/rp_filter")
-        if site.datapath == "system":
+        if site.without_switch:
             commands += f' -- add-port br-int tunnel external_ids:ovn-chassis-id="{self.other.chassis}@{self.other.address}"'
             commands += f' -- set Interface tunnel type=vxlan options:remote_ip="{self.other.address}"'
             self.node.vsctl("--no-wait", *commands.split())
@@ -129,13 +129,17 @@ class Machine:
             self.sh(f"ip link add eth0 type vxlan id 1 dstport 4789 local {self.address} remote {self.other.address}")
             self.sh(f"ip link set eth0 netns {self.pod}")
         else:
-            self.sh(f"ip link set eth1 arp off; ip link add pod type veth peer name eth0 netns {self.pod}; ip link set pod up")
-            commands += " -- add-br br-phy -- set Bridge br-phy datapath_type=netdev fail_mode=standalone -- add-port br-phy eth1"
+            self.sh(f"ip link add pod type veth peer name eth0 netns {self.pod}; ip link set pod up")
             commands += f" -- add-port br-int pod -- set Interface pod external_ids:iface-id=pod{self.number}"
             self.node.spawn("ovs-vswitchd", "ovs-vswitchd", "--pidfile", self.node.endpoint)
             self.node.vsctl(*commands.split())
-            self.sh(f"ip address add {self.address}/{prefix} dev br-phy; ip link set br-phy up; ethtool -K br-phy tx off")
-            self.sh("echo 1 >/proc/sys/net/ipv6/conf/eth1/disable_ipv6")
+            if site.datapath == "netdev":
+                self.sh("ip link set eth1 arp off; echo 1 >/proc/sys/net/ipv6/conf/eth1/disable_ipv6")
+                phy = "add-br br-phy -- set Bridge br-phy datapath_type=netdev fail_mode=standalone -- add-port br-phy eth1"
+                self.node.vsctl(*phy.split())
+                self.sh(f"ip address add {self.address}/{prefix} dev br-phy; ip link set br-phy up; ethtool -K br-phy tx off")
+            else:
+                self.sh(f"ip address add {self.address}/{prefix} dev eth1")
             self.node.spawn("ovn-controller", "ovn-controller", self.node.endpoint)
         sh("ip", "-n", self.pod, "link", "set", "eth0", "address", self.pod_mac, "mtu", str(site.pod_mtu), "up")
         sh("ip", "-n", self.pod, "address", "add", f"{self.pod_address}/24", "dev", "eth0")
@@ -239,7 +243,7 @@ class Site:
         make_authority(self.home)
         self.machines = first, second = Machine(self, 1, stack), Machine(self, 2, stack)
         first.sh(f"ip link add eth1 type veth peer name eth1 netns {second.namespace}")
-        if datapath == "netdev":
+        if not self.without_switch:
             self._start_ovn(first.node)
         for machine in self.machines:
             notes = {"allocated": "true", "ip_address": f"100.64.0.{machine.number}", "cidr": "100.64.0.0/16", "chassis": machine.chassis}
@@ -248,6 +252,10 @@ class Site:
             stack.callback(api.request, "DELETE", f"/api/v1/nodes?fieldSelector=metadata.name%3D{machine.name}")
             machine.start_switch()
         wait(self.pods_talk, "Pods on two nodes")
+
+    @property
+    def without_switch(self) -> bool:
+        return self.datapath == "system" and not Path("/sys/module/openvswitch").exists()
 
     def _start_ovn(self, node: Node) -> None:
         remotes = {name: f"unix:{self.home}/{name}.sock" for name in ("nb", "sb")}
