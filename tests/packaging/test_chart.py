@@ -299,6 +299,10 @@ def test_two_pods_of_the_switch_fit_on_a_node(manifests: list[Manifest]) -> None
     assert find(manifests, "DaemonSet", "ovs-ovn")["spec"]["template"]["spec"]["priorityClassName"] == "system-node-critical"
 
 
+def test_a_new_switch_cannot_preempt_the_database_that_it_waits_for(manifests: list[Manifest]) -> None:
+    assert find(manifests, "Deployment", "ovn-central")["spec"]["template"]["spec"]["priorityClassName"] == "system-node-critical"
+
+
 def test_probes_start_no_program_and_a_slow_start_is_no_death() -> None:
     plugins = {"morePlugins": {"interconnect": {"server": True}}}
     for manifest in render(config=plugins, networking={"CLUSTER_NAME": "east"}):

@@ -17,7 +17,7 @@ spec:
       labels: {app: ovn-central, component: network, type: infra}
     spec:
       hostNetwork: true
-      priorityClassName: system-cluster-critical
+      priorityClassName: system-node-critical  # a new ovs-ovn must not preempt it: it needs the database to become Ready
       serviceAccountName: ovn-central
       nodeSelector: {kubernetes.io/os: linux}
       {{- include "ovnloom.podBasics" . | nindent 6 }}
