@@ -66,7 +66,9 @@ def check(settings: Settings, runtime: Runtime | None) -> Findings:
         )
     findings.errors.extend(_plugin_faults([SHIM, "portmap", *(["loopback"] if runtime.loopback else ())], [], runtime))
     if not any(shutil.which(name, path=PATH) for name in ("iptables", "ip6tables")):
-        findings.warnings.append("the node has no iptables, which portmap needs for Pods with a hostPort: install it")
+        findings.warnings.append(
+            "the node has no iptables, which portmap needs for a hostPort: install it unless Kubernetes brings its own"
+        )
     return findings
 
 

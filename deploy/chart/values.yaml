@@ -4,7 +4,7 @@
 ## Where it runs
 namespace: kube-system  # the namespace of ovnloom's Pods; it must exist
 MASTER_NODES: ""  # addresses of the nodes that hold OVN's databases (1, 3 or 5), with commas between them; empty: the nodes with the label below
-MASTER_NODES_LABEL: kube-ovn/role=master  # the label of these nodes, with or without a value
+MASTER_NODES_LABEL: kube-ovn/role=master  # the label of these nodes: KEY=VALUE, or KEY if its value is empty
 # The nodes that have this network. ovs-ovn and kube-ovn-cni run there.
 nodes:
   nodeSelector: {}  # their labels

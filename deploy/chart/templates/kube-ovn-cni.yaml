@@ -79,7 +79,7 @@ spec:
                 - NET_ADMIN  # links, addresses, routes, nftables
                 - NET_RAW  # gateway check: ARP and ICMP
                 - SYS_ADMIN  # setns(2) into a pod's network namespace
-                - DAC_OVERRIDE  # Kubespray gives CNI_CONF_DIR to the user kube, Kube-OVN /run/openvswitch to nobody
+                - DAC_OVERRIDE  # Kubespray may give CNI_CONF_DIR to the user kube, Kube-OVN /run/openvswitch to nobody
           env:
             {{- include "ovnloom.podVariables" . | nindent 12 }}
             {{- include "ovnloom.logLevel" (list . "kube-ovn-cni") | nindent 12 }}
