@@ -42,7 +42,7 @@ if ! [ -e "$target" ]; then
 fi
 if [ "${2-}" = stay ]; then
   telling='' staying=''
-  trap 'kill $telling $staying 2>/dev/null || :; exit 0' TERM
+  trap 'kill -KILL $telling $staying 2>/dev/null || :; exit 0' TERM
   "$tools/busybox" sleep 2147483647 & # no function: its shell would get the signal
   staying=$!
   : >"$shared/.arrivals" & # goes on when somebody reads, which may be never
