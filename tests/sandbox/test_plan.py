@@ -29,11 +29,20 @@ def test_a_name_that_cannot_be_is_refused(tmp_path: Path, name: str) -> None:
         (Options(nodes=61), "--nodes"),
         (Options(masters=2), "--masters"),
         (Options(2, masters=3), "--masters"),
+        (Options(60, machines=1), "--machines 1"),
+        (Options(machines=-1), "--machines -1"),
+        (Options(kernel="debian12"), "add --machines"),
     ],
 )
 def test_options_that_cannot_be_are_refused(tmp_path: Path, options: Options, word: str) -> None:
     with pytest.raises(BadPlan, match=word):
         make_plan(Cache(tmp_path), "loom", options)
+
+
+def test_the_control_plane_runs_in_the_first_container_or_beside_the_machines(tmp_path: Path) -> None:
+    mixed, alone = (make_plan(Cache(tmp_path), "loom", Options(nodes, machines=2)) for nodes in (1, 0))
+    assert (mixed.containers, mixed.machines, mixed.server) == (["node1"], ["node2", "node3"], "https://172.31.0.1:6443")
+    assert (alone.containers, alone.machines, alone.server) == ([], ["node1", "node2"], "https://172.31.0.251:6443")
 
 
 def test_a_single_stack_names_no_address_of_the_other(tmp_path: Path) -> None:
@@ -47,7 +56,7 @@ def test_a_single_stack_names_no_address_of_the_other(tmp_path: Path) -> None:
 
 
 def test_what_is_saved_comes_back(tmp_path: Path) -> None:
-    plan = make_plan(Cache(tmp_path), "loom", Options(nodes=5, stack="ipv4", proxy="iptables", masters=3))
+    plan = make_plan(Cache(tmp_path), "loom", Options(nodes=5, stack="ipv4", proxy="iptables", masters=3, machines=1, kernel="debian12"))
     plan.folder.mkdir(parents=True)
     assert load_plan(plan.cache, "loom") is None
     plan.save({"code": "abc"})
