@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Callable, Container, Iterable, Mapping, Set
+from contextlib import suppress
 from itertools import chain
 from typing import TypeVar
 
@@ -15,8 +16,9 @@ import structlog
 from ovnloom.agent import forwarding, kernel, netns, nft
 from ovnloom.agent.diff import Writes, excessive_mtu, kernel_writes, network_mtu, switch_writes, tunnel_writes
 from ovnloom.agent.notifications import Notifications
-from ovnloom.agent.ovs import Operation, Switch, SwitchError
-from ovnloom.agent.traffic import traffic_writes
+from ovnloom.agent.ovs import Operation, Switch, SwitchError, next_cfg
+from ovnloom.agent.traffic import netem_removals, traffic_writes
+from ovnloom.agent.uplink import vswitchd
 from ovnloom.core.desired.host import Address, Forwarded, HostState, Link, NftRule, NftSet, OvsPort, Route, Sysctl, TunnelAddress
 from ovnloom.core.kube import backoff
 from ovnloom.core.wait import Signal
@@ -27,6 +29,7 @@ State = TypeVar("State", bound=HostState)
 Name = TypeVar("Name", str, int)
 
 COLLECT_FOR = 0.02  # seconds: notifications come in bursts (a dozen for one veth), which are handled together
+NETEM_WAIT = 5.0  # seconds for ovs-vswitchd to take netem off a port
 
 
 class Host:
@@ -229,6 +232,10 @@ class Host:
 
     async def _apply_traffic(self, values: list[HostState]) -> None:
         """Rates and mirrors. One that the switch refuses, such as a pod's, keeps no other from being applied."""
+        if removals := netem_removals(values, self._switch):
+            await self._switch.commit([*removals, next_cfg()])
+            with suppress(vswitchd.SwitchAway):
+                await vswitchd.wait_until_current(self._switch.endpoint, NETEM_WAIT)
         units = traffic_writes(values, self._switch)
         if not units:
             return

@@ -14,6 +14,7 @@ from ovnloom.core.desired.host import HostState, OvsMirror, OvsQos, PortExternal
 from ovnloom.core.names import VENDOR
 
 _OURS = {"vendor": VENDOR}
+_NETEM = "linux-netem"
 _FIRST_PASS = "recirc_id=0"  # only packets that have not been through connection tracking yet
 MARKED = "ovnloom-wanted"  # in external_ids of an interface: the keys that we set, to remove them later
 
@@ -32,6 +33,20 @@ def traffic_writes(wanted: Collection[HostState], switch: ovs.Switch) -> list[li
     return [[*unit, ovs.next_cfg()] for unit in units]
 
 
+def netem_removals(wanted: Collection[HostState], switch: ovs.Switch) -> list[ovs.Operation]:
+    """Takes netem off the ports where its settings change: ovs-vswitchd tells the kernel only when the type of a port's QoS does."""
+    return [
+        _no_rate(port)
+        for value in wanted
+        if isinstance(value, OvsQos) and value.type == _NETEM and (port := switch.ports.get(value.port))
+        if (held := switch.qos.get(port.qos)) and held.type == _NETEM and held.other_config != value.other_config
+    ]
+
+
+def _no_rate(port: ovs.Port) -> ovs.Operation:
+    return {"op": "update", "table": "Port", "where": ovs.where_uuid(port.uuid), "row": {"qos": ["set", []]}}
+
+
 def _rates(wanted: Mapping[str, OvsQos], kept: Collection[str], switch: ovs.Switch) -> Iterator[list[ovs.Operation]]:
     used = set()
     for name, port in switch.ports.items():
@@ -39,7 +54,7 @@ def _rates(wanted: Mapping[str, OvsQos], kept: Collection[str], switch: ovs.Swit
         if value is None and (held is None or name in kept or not _is_ours(held)):
             used.add(port.qos)
         elif value is None:
-            yield [{"op": "update", "table": "Port", "where": ovs.where_uuid(port.uuid), "row": {"qos": ["set", []]}}]
+            yield [_no_rate(port)]
         elif held is not None and _is_as_wanted(value, held, switch):
             used.add(port.qos)
         else:

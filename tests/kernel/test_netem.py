@@ -13,7 +13,7 @@ from tests.agent.test_on_a_node import eventually
 from tests.agent.test_pod_state import Pair, pair, qdisc
 
 __all__ = ["a_node", "bed", "netns", "pair"]
-pytestmark = [pytest.mark.kernel, pytest.mark.on_demand]
+pytestmark = pytest.mark.kernel
 
 
 async def round_trips(pair: Pair, count: int) -> list[float]:
