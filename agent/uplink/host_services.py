@@ -98,11 +98,13 @@ def keep_name_servers(note: TakeoverNote, source: int, target: int) -> TakeoverN
     return replace(note, warnings=tuple(warnings))
 
 
-def keep_vlan_name_servers(note: TakeoverNote, vlan_note: TakeoverNote) -> TakeoverNote:
-    """Call it before the VLAN interface is deleted: the services forget its name servers then."""
+def release_vlan(note: TakeoverNote, vlan_note: TakeoverNote) -> TakeoverNote:
+    """Call it before the VLAN interface is deleted: NetworkManager would forget its name servers, and create it again."""
     warnings = list(note.warnings)
     if path := network_manager.device(vlan_note.nic) if vlan_note.managed_by_network_manager else "":
         _keep_resolv_conf(vlan_note, path, warnings)
+        with _warning(warnings, f"NetworkManager may create {vlan_note.nic} again", "set connection.autoconnect to no in its profile"):
+            network_manager.set_autoconnect(path, False)
     return replace(note, warnings=tuple(warnings))
 
 
@@ -179,6 +181,8 @@ def manage_again(note: TakeoverNote) -> None:
         if one.managed_by_network_manager and dbus.runs(network_manager.SERVICE):
             if path := network_manager.device(one.nic):
                 _activate(path, one.connection)
+                if one.vlan_id:
+                    network_manager.set_autoconnect(path, True)
             network_manager.forget_name_servers(one.ifindex)
 
 

@@ -44,6 +44,11 @@ def set_managed(path: str, managed: bool) -> None:
     dbus.put(SERVICE, path, f"{SERVICE}.Device", "Managed", ("b", managed))
 
 
+def set_autoconnect(path: str, allowed: bool) -> None:
+    """It holds until NetworkManager restarts, also for a software device that is deleted meanwhile."""
+    dbus.put(SERVICE, path, f"{SERVICE}.Device", "Autoconnect", ("b", allowed))
+
+
 def connection(path: str) -> str:
     """The UUID of the device's active profile; empty if it has none."""
     active = _get(path, "Device", "ActiveConnection")

@@ -168,7 +168,7 @@ class Takeover:
         await self._wait_for_switch(lambda: _has_mac(vlan_note.bridge, vlan_note.mac), f"made the port {vlan_note.bridge}")
         await vswitchd.answers(self._switch, note.bridge)
         note = await netns.in_thread(partial(_prepare, note, vlan_note.nic, vlan_note.bridge, self._switch.userspace))
-        note = await netns.in_thread(partial(host_services.keep_vlan_name_servers, note, vlan_note))
+        note = await netns.in_thread(partial(host_services.release_vlan, note, vlan_note))
         await self.move(vlan_note)
         return note
 
