@@ -163,7 +163,7 @@ def run_all(plan: Plan, board: Board, *, install: bool) -> dict[str, int]:
     build.build_for_tests(plan.cache, board)
     build.build_suite(plan.cache, board)
     codes = {WITHOUT_CLUSTER.name: run_pytest(plan, first_attempt(plan, WITHOUT_CLUSTER))}
-    codes["tests in a guest"] = kernel_tests.run_tests(plan, board, [SLOWEST], kernel="debian13", install=install, again=True)
+    codes["tests in guests"] = kernel_tests.run_tests(plan, board, [SLOWEST], kernel="debian13", install=install, whole=True)
     plan = prepare(plan, board, "e2e", install=install)
     with ThreadPoolExecutor(1) as pool:
         specs = pool.submit(conformance.run, plan, board, CHOICES["ci"], SPECS_AT_ONCE, attempts=2)
@@ -186,7 +186,7 @@ def run(plan: Plan, board: Board, kind: Kind, arguments: list[str], *, install: 
     Returns the exit code: pytest's, or 1 for a linter's complaint or a spec that failed.
     """
     if kind == "kernel":
-        return kernel_tests.run_tests(plan, board, arguments, kernel=kernel, install=install)
+        return kernel_tests.run_tests(plan, board, arguments or [SLOWEST], kernel=kernel, install=install, whole=not arguments)
     if kind == "all" and not arguments:
         with ThreadPoolExecutor(1) as pool:
             complaining = pool.submit(lint, plan, board, LOW_PRIORITY)

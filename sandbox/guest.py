@@ -77,7 +77,7 @@ class Guest:
         kvm = has_kvm()
         options = ["console=ttyS0", "quiet", f"systemd.hostname={self.name}", *PATIENT, *hardware.options, *(() if kvm else EMULATED)]
         words: list[Word] = [QEMU, *(("-accel", "kvm", "-cpu", "host") if kvm else ("-accel", "tcg,tb-size=1536", "-cpu", "Nehalem"))]
-        # With several emulated processors, the kernel sometimes panics when it patches its own code.
+        # Several emulated processors are no faster than one, and with QEMU 7.2 the kernel sometimes panics when it patches its own code.
         words += ["-smp", str(hardware.cpus if kvm else 1), "-m", str(hardware.megabytes), "-nodefaults", "-display", "none"]
         words += ["-kernel", self.image / "vmlinuz", "-initrd", self.image / "initrd", "-append", " ".join(options)]
         for number in range(1 + len(hardware.disks)):

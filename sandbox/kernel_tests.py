@@ -1,6 +1,6 @@
-"""`./loom test kernel`: pytest inside one guest without Kubernetes, against the datapath, VLANs, bonds and VRFs of Debian's kernel.
+"""`./loom test kernel`: pytest inside guests without Kubernetes, against the datapath, VLANs, bonds and VRFs of Debian's kernel.
 
-The guest reads the cache and a copy of the checkout from the host. It has no network but two NICs that are wired to each other.
+A guest reads the cache and a copy of the checkout from the host. It has no network but two NICs that are wired to each other.
 """
 
 from __future__ import annotations
@@ -12,7 +12,8 @@ import subprocess
 import sys
 import tomllib
 from collections.abc import Iterator, Sequence
-from contextlib import contextmanager, suppress
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import ExitStack, contextmanager, suppress
 from pathlib import Path
 
 from ovnloom.sandbox import build, host, network, teardown
@@ -27,6 +28,8 @@ from ovnloom.sandbox.roots import product_root
 # tests/kernel runs nowhere else. The others run on the host too, with the userspace datapath.
 TESTS = ("tests/kernel", "tests/agent/test_own_address.py")
 MORE_TESTS = ("tests/agent/test_interfaces.py",)  # with OVNLOOM_TESTS=full
+# The tests of a guest run one after the other, so a second guest runs these, which take about half of the time.
+SECOND_HALF = tuple(f"tests/kernel/test_{name}.py" for name in ("uplinks", "wireguard"))
 FAILED = 1  # pytest's exit code when tests failed
 TEST_TOOLS = ("hypothesis", "pytest", "pytest-asyncio", "pytest-xdist", "rich")  # of the extra `dev`
 PASSED_ON = ("OVNLOOM_TESTS", "CI_NO_SKIP")
@@ -92,17 +95,16 @@ def copy_checkout(target: Path) -> None:
 
 
 @contextmanager
-def booting(plan: Plan, kernel: Kernel) -> Iterator[Guest]:
+def booting(plan: Plan, kernel: Kernel, name: str) -> Iterator[Guest]:
     """A guest that has been powered on. It is gone afterwards; after a ``kill -9``, `down` or the next call removes it."""
-    guest = Guest("guest", plan.folder / "guest", plan.space("guest"))
-    cpus = min(4, os.cpu_count() or 1)
+    guest = Guest(name, plan.folder / name, plan.space(name))
     teardown.end_space(guest.space)
     remove_tree(guest.folder)
     signal.signal(signal.SIGTERM, signal.default_int_handler)
     try:
         network.make_space(guest.space)
         guest.create(GuestDisk(plan.cache, kernel).folder)
-        guest.start(Hardware(cpus, 3072, NICS, {"cache": plan.cache.top}))
+        guest.start(Hardware(min(4, os.cpu_count() or 1), 3072, NICS, {"cache": plan.cache.top}))
         yield guest
     finally:
         teardown.end_space(guest.space)
@@ -111,10 +113,10 @@ def booting(plan: Plan, kernel: Kernel) -> Iterator[Guest]:
             plan.folder.rmdir()
 
 
-def run_tests(plan: Plan, board: Board, arguments: Sequence[str], *, kernel: Kernel, install: bool, again: bool = False) -> int:
+def run_tests(plan: Plan, board: Board, arguments: Sequence[str], *, kernel: Kernel, install: bool, whole: bool = False) -> int:
     """Runs pytest with *arguments* in a new guest, and returns its exit code. ``TESTS`` run unless the arguments name others.
 
-    *again*: tests that fail get a second attempt.
+    *whole*: the arguments choose no tests. Two guests then share them, and tests that fail get a second attempt.
     """
     cache = plan.cache
     prepare(cache, board, kernel, install=install)
@@ -131,21 +133,37 @@ def run_tests(plan: Plan, board: Board, arguments: Sequence[str], *, kernel: Ker
     python = ["env", "-i", "-C", str(checkout), *(f"{name}={value}" for name, value in told.items()), str(venv / "bin/python")]
     paths = TESTS + (MORE_TESTS if told.get("OVNLOOM_TESTS") == "full" else ())
     pytest = [*python, "-m", "pytest", f"--override-ini=testpaths={' '.join(paths)}", *arguments]
-    with cache.lock(f"guest-of-{plan.name}"), booting(plan, kernel) as guest:
-        with board.step("a guest with Debian's kernel"):
-            # While it boots, the host compiles what it will import.
+    shares = {"guest": tuple(f"--ignore={path}" for path in SECOND_HALF), "guest2": SECOND_HALF} if whole else {"guest": ()}
+    with cache.lock(f"guest-of-{plan.name}"), ThreadPoolExecutor(len(shares)) as pool, ExitStack() as stack:
+        with board.step("guests with Debian's kernel"):
+            guests = [stack.enter_context(booting(plan, kernel, name)) for name in shares]
+            # While they boot, the host compiles what they will import.
             copy_checkout(checkout)
             run(in_debian(cache, checkout, *python, "-m", "compileall", "-q", "."), check=False)
             run(in_debian(cache, checkout, *pytest, "--collect-only", "--override-ini=cache_dir=/tmp"), check=False)
-            guest.run("sh", "-euc", MOUNT, "sh", str(cache.top))
-        code = run_shown(guest, *pytest)
-        if again and code == FAILED:
-            board.say("once more, the tests that failed in the guest")
-            code = run_shown(guest, *pytest, "--last-failed")
-        return code
+            for guest in guests:
+                guest.run("sh", "-euc", MOUNT, "sh", str(cache.top))
+        commands = [(*pytest, *shares[guest.name]) for guest in guests]
+        others = pool.map(run_captured, guests[1:], commands[1:])
+        codes = [run_shown(guests[0], *commands[0])]
+        for code, output in others:
+            print(output, end="")
+            codes.append(code)
+        for number, guest in enumerate(guests):
+            if whole and codes[number] == FAILED:
+                board.say("once more, the tests that failed in a guest")
+                codes[number] = run_shown(guest, *commands[number], "--last-failed")
+        return next(filter(None, codes), 0)
 
 
 def run_shown(guest: Guest, *words: str) -> int:
     """Runs *words* in *guest* with our own input and output. Returns the exit code."""
     sys.stdout.flush()
     return subprocess.run([*MORTAL, *guest.argv(*words, terminal=sys.stdin.isatty())], check=False).returncode
+
+
+def run_captured(guest: Guest, words: Sequence[str]) -> tuple[int, str]:
+    """Returns the exit code and the output."""
+    argv = [*MORTAL, *guest.argv(*words)]
+    done = subprocess.run(argv, stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True, check=False)
+    return done.returncode, done.stdout

@@ -13,10 +13,10 @@ from tests.functional.encryption.test_packets import api, rotate
 from tests.thorough import on_demand
 
 __all__ = ["api"]
-pytestmark = [pytest.mark.kernel, on_demand]  # its API server and two agents take minutes without KVM
+pytestmark = pytest.mark.kernel
 
 
-@pytest.mark.parametrize(("tunnel", "version"), [("geneve", 4), ("vxlan", 6)])
+@pytest.mark.parametrize(("tunnel", "version"), [("geneve", 4), pytest.param("vxlan", 6, marks=on_demand)])
 def test_the_wire_shows_nothing_and_a_rotation_loses_nothing(api: ApiServer, tunnel: str, version: int) -> None:
     sh("modprobe", "openvswitch")
     with ExitStack() as stack:

@@ -186,7 +186,7 @@ class Machine:
             time.sleep(0.3)  # conditions run programs
             return bool(condition())
 
-        until(is_met, lambda: f"{self.name} waits in vain for {what}:\n{self.log[-3000:]}", 60)
+        until(is_met, lambda: f"{self.name} waits in vain for {what}:\n{self.log[-3000:]}", 240)  # an emulated guest is slow
 
     @property
     def log(self) -> str:
