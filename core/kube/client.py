@@ -23,7 +23,7 @@ from aiohttp.abc import AbstractStreamWriter
 
 from ovnloom.core.errors import ConfigError
 from ovnloom.core.kube import access, proxies
-from ovnloom.core.kube.connections import Answer, Connections
+from ovnloom.core.kube.connections import Answer, Connections, PacedConnector
 from ovnloom.core.kube.reads import Reads
 from ovnloom.core.renamed import parameters_also_named
 from ovnloom.core.tls_errors import validity_problem
@@ -280,7 +280,7 @@ class Client:
                 connector, failures = _through_socks(proxy, self._access)
                 self._failures, proxy = (*self._failures, *failures), None
             else:
-                connector = aiohttp.TCPConnector(limit=0, ssl=self._access.tls or True, socket_factory=_keepalive_socket)
+                connector = PacedConnector(limit=0, ssl=self._access.tls or True, socket_factory=_keepalive_socket)
             self._pool = aiohttp.ClientSession(connector=connector, headers=_headers(), proxy=proxy, cookie_jar=aiohttp.DummyCookieJar())
         return self._pool
 

@@ -19,6 +19,8 @@ import aiohttp
 import httptools
 
 KEPT_FOR = 30.0  # seconds without a request; the API server closes such a connection after 90
+# TLS handshakes at a time. On a starved node dozens would all time out, at each retry too, and keep the loop from answering probes.
+HANDSHAKES = 4
 _REPEATABLE = frozenset({"GET", "PUT", "DELETE"})  # idempotent methods
 
 
@@ -122,6 +124,18 @@ class _Connection(asyncio.Protocol):
             self._answer.set_exception(error)
 
 
+class PacedConnector(aiohttp.TCPConnector):
+    """aiohttp's connector, which opens at most ``HANDSHAKES`` connections at a time. The timeout of each starts with its turn."""
+
+    def __init__(self, **options: Any) -> None:
+        super().__init__(**options)
+        self._handshakes = asyncio.Semaphore(HANDSHAKES)
+
+    async def connect(self, *arguments: Any, **options: Any) -> aiohttp.connector.Connection:
+        async with self._handshakes:
+            return await super().connect(*arguments, **options)
+
+
 class Connections:
     """A pool of connections to the server of *url*. *headers* are sent with each request. Use it in one event loop."""
 
@@ -143,6 +157,7 @@ class Connections:
         self._headers = "".join(f"{name}: {value}\r\n" for name, value in {"Host": parts.netloc, **headers}.items())
         self._idle: deque[tuple[float, _Connection]] = deque()  # since when
         self._open: set[_Connection] = set()
+        self._handshakes = asyncio.Semaphore(HANDSHAKES)
         self._timer: asyncio.TimerHandle | None = None
 
     async def ask(
@@ -214,9 +229,17 @@ class Connections:
                 connected = await aiohappyeyeballs.start_connection(
                     addresses, happy_eyeballs_delay=0.25, interleave=1, socket_factory=self._socket_factory
                 )
-                _, connection = await loop.create_connection(
-                    lambda: _Connection(self._open.discard), sock=connected, ssl=self._tls, server_hostname=self._server_name
-                )
+                try:
+                    await self._handshakes.acquire()
+                except BaseException:
+                    connected.close()
+                    raise
+                try:
+                    _, connection = await loop.create_connection(
+                        lambda: _Connection(self._open.discard), sock=connected, ssl=self._tls, server_hostname=self._server_name
+                    )
+                finally:
+                    self._handshakes.release()
         except TimeoutError as error:
             raise aiohttp.ConnectionTimeoutError from error
         self._open.add(connection)

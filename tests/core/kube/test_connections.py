@@ -14,7 +14,9 @@ import aiohttp
 import pytest
 
 from ovnloom.core.kube import connections
-from ovnloom.core.kube.connections import Connections
+from ovnloom.core.kube.access import Access
+from ovnloom.core.kube.client import ApiError, Client
+from ovnloom.core.kube.connections import HANDSHAKES, Connections
 from ovnloom.core.process.listen import NEW_KEY
 
 LENGTH = b"HTTP/1.1 200 OK\r\nContent-Length: 2\r\n\r\nok"
@@ -170,3 +172,23 @@ async def test_a_connection_that_nobody_uses_is_closed(monkeypatch: pytest.Monke
             await server.writer.wait_closed()
         await ask(made)
         assert server.opened == 2
+
+
+@pytest.mark.parametrize("verb", ["list", "watch"])
+async def test_only_a_few_handshakes_run_at_a_time(verb: str) -> None:
+    waiting, counts = list[asyncio.StreamWriter](), list[int]()
+
+    async def refuse_later(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
+        await reader.read(1)  # of the ClientHello
+        waiting.append(writer)
+        counts.append(len(waiting))
+        await asyncio.sleep(0.1)
+        waiting.remove(writer)
+        writer.close()
+
+    server, path = await asyncio.start_server(refuse_later, "127.0.0.1", 0), "/api/v1/pods"
+    async with server, Client(Access(f"https://127.0.0.1:{server.sockets[0].getsockname()[1]}")) as client:
+        calls = [client.request("GET", path) if verb == "list" else anext(client.watch(path, {})) for _ in range(20)]
+        errors = await asyncio.gather(*calls, return_exceptions=True)
+    assert all(isinstance(error, ApiError) for error in errors)
+    assert len(counts) >= 20 and max(counts) <= HANDSHAKES
