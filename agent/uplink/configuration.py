@@ -209,6 +209,14 @@ def apply(netlink: Netlink, configuration: Configuration, target: int) -> list[s
     return [f"{describe(request.message, request.kind)}: {error.strerror}" for request, error in refused]
 
 
+def announce_prefix_routes(netlink: Netlink, device: Device) -> None:
+    """Deletes and adds the routes to the blocks of *device* in one system call, so that the kernel notifies other programs of them."""
+    for route in read(netlink, device).routes:
+        if route.header[5] == _BY_KERNEL and not _gateway(route):
+            one = Configuration(routes=(route,))
+            netlink.send([*removals(one, device.index), *additions(one, device.index)])
+
+
 def describe(message: Message, kind: int) -> str:
     if kind in (NEW_ADDRESS, DELETE_ADDRESS):
         return f"address {address_of(message)}/{message.header[1]}"

@@ -176,6 +176,7 @@ def manage_again(note: TakeoverNote) -> None:
     if note.has_service and not dbus.BUS.exists():
         raise OSError("there is no D-Bus here")
     if note.networkd_runs or networkd.file_of(note.network).exists():
+        _remind_networkd_of_routes(note)
         networkd.stop_ignoring(note.network)
     for one in (note, *note.vlan_notes):
         if one.managed_by_network_manager and dbus.runs(network_manager.SERVICE):
@@ -184,6 +185,15 @@ def manage_again(note: TakeoverNote) -> None:
                 if one.vlan_id:
                     network_manager.set_autoconnect(path, True)
             network_manager.forget_name_servers(one.ifindex)
+
+
+def _remind_networkd_of_routes(note: TakeoverNote) -> None:
+    """systemd-networkd 257 forgets a prefix route of the NIC when the same one leaves the bridge, and then never configures a gateway."""
+    with Netlink() as netlink:
+        devices = netlink.devices()
+        for one in (note, *note.vlan_notes):
+            if link := device.by_name(devices, one.nic):
+                configuration.announce_prefix_routes(netlink, link)
 
 
 def _activate(path: str, connection: str) -> None:
