@@ -101,11 +101,11 @@ spec:
             httpGet: {path: /readyz, port: 10665{{- if .Values.func.SECURE_SERVING }}, scheme: HTTPS{{ end }}}
             periodSeconds: 3
             timeoutSeconds: 10
-          livenessProbe:
+          livenessProbe:  # on a starved node a restart takes minutes, and helps nobody
             httpGet: {path: /healthz, port: 10665{{- if .Values.func.SECURE_SERVING }}, scheme: HTTPS{{ end }}}
             periodSeconds: 30
             timeoutSeconds: 25
-            failureThreshold: 5
+            failureThreshold: 10
           resources:
             requests: {{ toYaml (index .Values "kube-ovn-cni").requests | nindent 14 }}
             limits: {{ toYaml (index .Values "kube-ovn-cni").limits | nindent 14 }}
