@@ -248,7 +248,9 @@ def test_what_is_wrong_is_named(node: Node) -> None:
     assert "no NIC matches IFACE=wlan0; there are: " in node.refuses(IFACE="wlan0")
     assert "the default route leaves by eth0" in node.refuses(IFACE="eth0")
     assert "DATAPATH_TYPE is dpdk; valid are system, netdev" in node.refuses(DATAPATH_TYPE="dpdk")
-    node.box.shell("ip address flush dev tun0")
+    node.box.shell("ln -sf /var/lib/openvswitch/conf.db /etc/openvswitch/")
+    assert "conf.db in OPENVSWITCH_DIR is a link to /var/lib/openvswitch/conf.db" in node.refuses()
+    node.box.shell("test -L /etc/openvswitch/conf.db && rm /etc/openvswitch/conf.db; ip address flush dev tun0")
     assert "tun0 has no address for the tunnels" in node.refuses()
     if not Path("/sys/module/openvswitch").exists():
         assert "this kernel has no openvswitch module (modprobe: " in node.refuses(DATAPATH_TYPE="system")

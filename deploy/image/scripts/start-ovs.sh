@@ -47,6 +47,10 @@ check_node() { # before anything is taken from another Pod
     log "$daemon runs as a service of this node, with the sockets that ovs-ovn needs: stop and disable that service"
     return 1
   done
+  if [ -L $C/conf.db ] && [ ! -e $C/conf.db ]; then # as in /etc/openvswitch of Debian and Ubuntu
+    log "conf.db in OPENVSWITCH_DIR is a link to $(readlink $C/conf.db), which this Pod cannot see: set OPENVSWITCH_DIR to the folder of that file"
+    return 1
+  fi
   SWITCH_VERSION=$(ovs-vswitchd --version) && ovn-controller --version >/dev/null && ovsdb-server --version >/dev/null || {
     log "the programs of this image do not run on this node"
     return 1
