@@ -3,45 +3,53 @@
 from __future__ import annotations
 
 import os
-import select
 import subprocess
-import time
-from dataclasses import dataclass, field
+import threading
+from contextlib import suppress
 
 from ovnloom.sandbox.ready import TooLate
 
 PATIENCE = 180.0  # seconds
 
 
-@dataclass(slots=True)
 class Stream:
-    """A program in a pod or on a node that runs until it is told to end."""
+    """A program in a pod or on a node that runs until it is told to end. Its output is read at once: a full pipe would pause it."""
 
-    argv: list[str]
-    process: subprocess.Popen[str] = field(init=False)
-    _unread: bytes = b""  # printed, and not yet handed to the test
-
-    def __post_init__(self) -> None:
-        self.process = subprocess.Popen(self.argv, stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True)
+    def __init__(self, argv: list[str]) -> None:
+        self.process = subprocess.Popen(argv, stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True)
+        self._unread = bytearray()  # printed, and not yet handed to the test
+        self._ended, self._changed = False, threading.Condition()
+        threading.Thread(target=self._read, daemon=True).start()
 
     def end(self) -> str:
         """What it printed after the lines that ``next_line`` returned."""
-        return self._unread.decode() + self.process.communicate("end\n", timeout=PATIENCE)[0]
+        assert self.process.stdin
+        with suppress(BrokenPipeError, ValueError), self.process.stdin:  # it has ended already
+            self.process.stdin.write("end\n")
+        self.process.wait(PATIENCE)
+        with self._changed:
+            assert self._changed.wait_for(lambda: self._ended, PATIENCE), "a child of the program runs on"
+            return self._unread.decode()
 
     def next_line(self) -> str:
         """Empty if the program has ended."""
         self.wait_for("\n")
-        line, newline, self._unread = self._unread.partition(b"\n")
+        with self._changed:
+            line, newline, self._unread = self._unread.partition(b"\n")
         return (line + newline).decode()
 
     def wait_for(self, text: str) -> None:
         """Returns when the program has printed *text* or has ended. Its output is kept. Raises ``TooLate``."""
+        with self._changed:
+            if not self._changed.wait_for(lambda: self._ended or text.encode() in self._unread, PATIENCE):
+                raise TooLate(f"{text!r} after {bytes(self._unread[-200:])!r}: not within {PATIENCE:.0f} s")
+
+    def _read(self) -> None:
         assert self.process.stdout
-        deadline = time.monotonic() + PATIENCE
-        while text.encode() not in self._unread:
-            seconds = deadline - time.monotonic()
-            if seconds <= 0 or not select.select([self.process.stdout], [], [], seconds)[0]:
-                raise TooLate(f"{text!r} after {self._unread[-200:]!r}: not within {PATIENCE:.0f} s")
-            if not (chunk := os.read(self.process.stdout.fileno(), 65536)):
-                return
-            self._unread += chunk
+        with self.process.stdout as output:
+            while not self._ended:
+                chunk = os.read(output.fileno(), 65536)
+                with self._changed:
+                    self._unread += chunk
+                    self._ended = not chunk
+                    self._changed.notify_all()
