@@ -28,7 +28,7 @@ def upgrade(cluster: Cluster, values: Mapping[str, object]) -> None:
     file.write_text(json.dumps(values))
     install.helm(cluster.plan, file)
     for workload in ("deployment/kube-ovn-controller", "daemonset/kube-ovn-cni"):
-        cluster.kubectl("-n", "kube-system", "rollout", "status", workload, "--timeout=180s")
+        cluster.kubectl("-n", "kube-system", "rollout", "status", workload, install.timeout(cluster.plan))
 
 
 @contextmanager

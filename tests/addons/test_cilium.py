@@ -1,6 +1,7 @@
 """docs/cilium.md, with Cilium's own agent, operator, CNI plugin and chart.
 
 Cilium leaves links and rules on the nodes, so run ``./loom down`` afterwards.
+For the kernel's datapath: ``./loom up --nodes 1 --machines 1``, and ``-k kernels``.
 """
 
 from __future__ import annotations
@@ -16,7 +17,7 @@ import yaml
 from ovnloom.sandbox import addons, container, install
 from ovnloom.sandbox.command import CommandFailed, run
 from tests.addons.helpers import client_of, example, reaches, server, upgrade
-from tests.e2e.cluster import PORT, SYSTEM, Cluster, Json, curl
+from tests.e2e.cluster import AGNHOST, PORT, SYSTEM, Cluster, Json, curl, pod_spec
 from tests.e2e.interfaces import neighbours
 
 pytestmark = pytest.mark.e2e
@@ -27,6 +28,13 @@ IN_SANDBOX = (
     *("cgroup.autoMount.enabled=false", "sysctlfix.enabled=false", "operator.unmanagedPodWatcher.restart=false"),
 )
 SHARE_BPF = "mountpoint -q /sys/fs/bpf || mount -t bpf bpf /sys/fs/bpf; mount --make-shared /sys/fs/bpf"
+# Cilium cancels the compilation for a Pod after 90 s, which is too soon for an emulated machine. This one goes on, for the next attempt.
+PATIENT_CLANG = """#!/bin/sh
+case "$*" in *bpf_lxc.c*) ;; *) exec zig clang "$@" ;; esac
+f=/tmp/$(echo "$*" | md5sum | cut -c1-16)
+mkdir $f.lock 2>/dev/null && setsid -f sh -c 'zig clang "$@" >$0.new && mv $0.new $0' $f "$@" </dev/null >/dev/null 2>&1
+until [ -e $f ]; do sleep 3; done; cat $f
+"""
 
 
 @pytest.fixture(scope="module")
@@ -36,6 +44,8 @@ def chart(cluster: Cluster) -> Path:
     addons.load(cluster.plan, archives)
     for node in cluster.plan.nodes:
         cluster.on(node, "sh", "-ec", SHARE_BPF)
+    for node in cluster.plan.machines:  # one `cni.binPath` cannot serve Debian's containerd and that of the containers
+        cluster.on(node, "ln", "-sf", "/opt/cni/bin/cilium-cni", "/usr/lib/cni/")
     return source / "install/kubernetes/cilium"
 
 
@@ -53,7 +63,7 @@ def install_cilium(cluster: Cluster, chart: Path, values: str) -> str:
     volumes["host-proc-sys-kernel"].update(hostPath=None, emptyDir={})
     manifests = yaml.safe_dump_all(objects)
     cluster.kubectl("apply", "-f", "-", stdin=manifests)
-    cluster.kubectl("-n", SYSTEM, "rollout", "status", "daemonset/cilium", "--timeout=340s")
+    cluster.kubectl("-n", SYSTEM, "rollout", "status", "daemonset/cilium", install.timeout(cluster.plan, 340))
     for node in cluster.plan.nodes:
         cluster.eventually(lambda node=node: "05-cilium.conflist" in configurations(cluster, node), "Cilium's file")  # type: ignore[misc]
     return manifests
@@ -74,8 +84,10 @@ class TestChained:
     @pytest.fixture(scope="class", autouse=True)
     def chained(self, cluster: Cluster, chart: Path) -> Iterator[None]:
         values = yaml.safe_load(example(PAGE, "CNI_CONFIG_PRIORITY"))
-        del values["func"]  # refused with the sandbox's datapath
-        upgrade(cluster, values | {"config": {"morePlugins": {"acl": {"networkPolicies": False}}}})
+        if not cluster.plan.machines:
+            del values["func"]  # refused with the userspace datapath
+            values["config"] = {"morePlugins": {"acl": {"networkPolicies": False}}}
+        upgrade(cluster, values)
         manifests = install_cilium(cluster, chart, example(PAGE, "chainingTarget"))
         yield
         cluster.kubectl("delete", "-f", "-", stdin=manifests)
@@ -100,11 +112,25 @@ class TestChained:
             assert reaches(cluster, friend, address)
         assert namespace.replace("-", ".") not in cluster.northbound("list", "ACL"), "OVN has no part in it"
 
+    def test_probes_pass_and_egress_rules_hold_on_the_kernels_datapath(self, cluster: Cluster, namespace: str) -> None:
+        if "node2" not in cluster.plan.machines:
+            pytest.skip("node2 has the userspace datapath")
+        cluster.on("node2", "sh", "-c", 'echo "$0" >/proc/$(pgrep -xo cilium-agent)/root/usr/bin/clang', PATIENT_CLANG)
+        cluster.create(policy(namespace, "web", "Ingress", "friend"), policy(namespace, "friend", "Egress", "web"))
+        probed = pod_spec(namespace, "web", node="node2", image=AGNHOST)
+        others = server(namespace, "friend", "node2"), server(namespace, "stranger", "node1")
+        web, friend, stranger = cluster.run_pods(namespace, probed, *others)
+        cluster.eventually(partial(reaches, cluster, friend, web.addresses["4"]), "an answer to the friend")
+        assert not reaches(cluster, stranger, web.addresses["4"])
+        cluster.eventually(partial(reaches, cluster, web, stranger.addresses["4"]), "an answer of the stranger")
+        assert not reaches(cluster, friend, stranger.addresses["4"])
+        assert not reaches(cluster, friend, web.addresses["6"]), "the manual says that IPv6 does not work"
+
     def test_our_agent_leaves_ciliums_file_alone(self, cluster: Cluster) -> None:
         before = cluster.on("node2", "cat", "/etc/cni/net.d/05-cilium.conflist")
         assert [plugin["type"] for plugin in json.loads(before)["plugins"]] == ["kube-ovn", "portmap", "cilium-cni"]
         cluster.kubectl("-n", SYSTEM, "delete", "pod", "-l", "app=kube-ovn-cni", "--field-selector=spec.nodeName=node2")
-        cluster.kubectl("-n", SYSTEM, "rollout", "status", "daemonset/kube-ovn-cni", "--timeout=180s")
+        cluster.kubectl("-n", SYSTEM, "rollout", "status", "daemonset/kube-ovn-cni", install.timeout(cluster.plan))
         assert cluster.on("node2", "cat", "/etc/cni/net.d/05-cilium.conflist") == before
         assert configurations(cluster, "node2") == ["05-cilium.conflist", "10-kube-ovn.conflist"]
 
