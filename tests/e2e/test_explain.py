@@ -13,6 +13,7 @@ from typing import Any
 from ovnloom.sandbox.command import CommandFailed
 from ovnloom.sandbox.ready import TooLate
 from tests.e2e.cluster import AGNHOST, SYSTEM, Cluster, Json, pod_spec
+from tests.thorough import on_demand
 
 NODE = "node3"
 AGENTS = "kube-ovn-cni"
@@ -131,6 +132,7 @@ def test_a_node_without_an_agent_and_without_configuration(cluster: Cluster, nam
     cluster.pod(namespace, "unplugged")
 
 
+@on_demand  # tests/functional/explain has this fault too
 def test_an_ovn_controller_that_hangs(cluster: Cluster, namespace: str) -> None:
     def signal(name: str) -> None:
         cluster.on(NODE, "sh", "-c", f"kill -{name} $(cat /run/ovn/ovn-controller.pid)")

@@ -9,9 +9,11 @@ from ovnloom.sandbox.cluster import in_lan
 from ovnloom.sandbox.paths import CHECKOUT
 from tests.e2e.cluster import Cluster
 from tests.packaging.chart import UNVALIDATED_HELM
+from tests.thorough import on_demand
 from tests.workshop import Workshop
 
 
+@on_demand  # test_packages.py brings a package into the cluster too
 def test_a_new_plugin_changes_a_pod(cluster: Cluster, tmp_path: Path) -> None:
     plan = cluster.plan
     kubeconfig = f"--kubeconfig={plan.kubeconfig}"

@@ -36,6 +36,7 @@ def test_a_handover_loses_nothing(node: SwitchNode) -> None:
     assert "pod2" in zones and conntrack_zones(node) == zones
 
 
+@pytest.mark.on_demand
 def test_an_end_and_a_later_start_lose_nothing(node: SwitchNode) -> None:
     with traffic(node) as lost:
         node.owner.end()
@@ -43,6 +44,7 @@ def test_an_end_and_a_later_start_lose_nothing(node: SwitchNode) -> None:
     assert lost.pings == 0
 
 
+@pytest.mark.on_demand
 def test_a_killed_pod_loses_nothing(node: SwitchNode) -> None:
     with traffic(node) as lost:
         node.owner.kill()

@@ -10,14 +10,15 @@ from tests.agent.node import sh
 from tests.functional.apiserver import ApiServer
 from tests.functional.encryption.nodes import Site
 from tests.functional.encryption.test_packets import api, rotate
-from tests.thorough import on_demand
+from tests.thorough import FULL, on_demand
 
 __all__ = ["api"]
 pytestmark = pytest.mark.kernel
 
 
 @pytest.mark.parametrize(("tunnel", "version"), [("geneve", 4), pytest.param("vxlan", 6, marks=on_demand)])
-def test_the_wire_shows_nothing_and_a_rotation_loses_nothing(api: ApiServer, tunnel: str, version: int) -> None:
+def test_the_wire_shows_nothing(api: ApiServer, tunnel: str, version: int) -> None:
+    """In the full tier, a rotation of keys also loses nothing."""
     sh("modprobe", "openvswitch")
     with ExitStack() as stack:
         site = Site(api, stack, "system", tunnel, version)
@@ -27,5 +28,7 @@ def test_the_wire_shows_nothing_and_a_rotation_loses_nothing(api: ApiServer, tun
         for machine in site.machines:
             machine.wait_for_peer("encrypted")
             assert machine.sh("ip -br link show type wireguard")
-        with site.lossless(), site.secret():
-            rotate(site)
+        assert not site.is_readable()
+        if FULL:
+            with site.lossless(), site.secret():
+                rotate(site)
