@@ -99,8 +99,8 @@ def helm(plan: Plan, *values: Path) -> None:
     run(in_lan(plan, *argv), env=kubernetes_environment(plan) | home)
 
 
-def timeout(plan: Plan) -> str:
-    return f"--timeout={PATIENCE * plan.slowness}s"
+def timeout(plan: Plan, seconds: int = PATIENCE) -> str:
+    return f"--timeout={seconds * plan.slowness}s"
 
 
 def wait_nodes(plan: Plan) -> None:
@@ -149,8 +149,8 @@ def manifests(plan: Plan) -> str:
     """CoreDNS, and one test pod per node: a1 on node1, a2 on node2, …"""
     folder = HERE / "manifests"
     pod = Template((folder / "pod.yaml").read_text())
-    coredns = Template((folder / "coredns.yaml").read_text()).substitute(dns=plan.dns)
-    pods = [pod.substitute(name=f"a{number_of(node)}", node=node, port=PORT) for node in plan.nodes]
+    coredns = Template((folder / "coredns.yaml").read_text()).substitute(dns=plan.dns, period=plan.slowness)
+    pods = [pod.substitute(name=f"a{number_of(node)}", node=node, port=PORT, period=plan.slowness) for node in plan.nodes]
     return "\n---\n".join([coredns, (folder / "services.yaml").read_text(), *pods])
 
 

@@ -28,7 +28,6 @@ KUBELET = """while true; do
 done
 """
 ANY_MACHINE = "--ignore-preflight-errors=all"  # a container is none that kubeadm knows
-ONE_PROCESSOR = "--ignore-preflight-errors=NumCPU"
 NO_FSYNC = {"extraArgs": [{"name": "unsafe-no-fsync", "value": "true"}]}  # other beds may keep the disk busy, and nothing here outlives it
 IMAGES = "kubeadm"  # folder of the archives, below that of the other images
 
@@ -106,13 +105,16 @@ def up(plan: Plan, program: Path, pods: str) -> None:
         datacentre.make(plan)
     with ThreadPoolExecutor(len(plan.nodes)) as pool:
         first, *others = pool.map(partial(prepare, plan, program, made), plan.nodes)
-    unchecked = [ANY_MACHINE] if plan.containers else [ONE_PROCESSOR]
     run(first.argv("tee", "/root/kubeadm.yaml"), stdin=settings(plan, pods))
-    container.execute(first, ["kubeadm", "init", "--config=/root/kubeadm.yaml", *unchecked], timeout=240 * plan.slowness)
+    container.execute(first, ["kubeadm", "init", "--config=/root/kubeadm.yaml", *unchecked(first)], timeout=240 * plan.slowness)
     plan.kubeconfig.write_text(container.execute(first, ["cat", "/etc/kubernetes/admin.conf"]))
     join = shlex.split(container.execute(first, ["kubeadm", "token", "create", "--print-join-command"]))
     for machine in others:
-        container.execute(machine, [*join, *unchecked], timeout=120 * plan.slowness)
+        container.execute(machine, [*join, *unchecked(machine)], timeout=120 * plan.slowness)
+
+
+def unchecked(machine: Machine) -> list[str]:
+    return [] if machine.guest else [ANY_MACHINE]
 
 
 def prepare(plan: Plan, program: Path, archives: list[Path], node: str) -> Machine:

@@ -20,6 +20,7 @@ MEGABYTES = 3072
 DATACENTRE = "dc"  # the wire of eth2, beside the switches of network.NIC
 # Context switches are what an emulator is slowest at.
 LONG_TIME_SLICES = {"/etc/tmpfiles.d/scheduler.conf": "w /sys/kernel/debug/sched/base_slice_ns - - - - 40000000\n"}
+CGROUP_DRIVER = "--cgroup-driver=systemd"  # a flag: kubeadm gives all kubelets one configuration, and containers have another driver
 WRITE_FILES = """
 import json, pathlib, sys
 for name, text in json.load(sys.stdin).items():
@@ -133,7 +134,7 @@ def boot(plan: Plan, node: str) -> Machine:
         "/etc/hosts": f"127.0.0.1 localhost\n::1 localhost\n127.0.1.1 {node}\n",
         "/etc/sysctl.d/kubernetes.conf": "\n".join(network.forwarding(plan)) + "\n",
         "/etc/systemd/system/kubelet.service": KUBELET,
-        "/etc/default/kubelet": f"KUBELET_EXTRA_ARGS=--node-ip={plan.addresses(node)} {settings.RARE_HOUSEKEEPING}\n",
+        "/etc/default/kubelet": f"KUBELET_EXTRA_ARGS=--node-ip={plan.addresses(node)} {CGROUP_DRIVER} {settings.RARE_HOUSEKEEPING}\n",
     }
     write_files(guest, files | ({} if has_kvm() else LONG_TIME_SLICES))
     guest.run("sh", "-euc", PREPARE)

@@ -57,7 +57,7 @@ def machine_root() -> Root:
     """A Debian server with containerd, as a guest boots it. It has no CNI plugins. Its firewalls and NetworkManager are off."""
     server = "systemd systemd-sysv udev dbus apparmor linux-sysctl-defaults openssh-server kmod procps iproute2 python3 ca-certificates"
     kubernetes = "containerd runc iptables nftables conntrack ethtool"
-    optional = "network-manager systemd-resolved netplan.io firewalld ufw ipvsadm ipset dnsmasq-base"
+    optional = "network-manager systemd-resolved netplan.io firewalld ufw ipvsadm ipset dnsmasq-base dhcpcd-base isc-dhcp-client"
     tools = "iputils-ping tcpdump curl socat iperf3 netcat-openbsd"
     return Root("machine", tuple(f"{server} {kubernetes} {optional} {tools}".split()))
 

@@ -69,7 +69,7 @@ def kubelet(plan: Plan, node: str) -> str:
             "clusterDomain": "cluster.local",
             "resolvConf": "/etc/resolv.conf",
             "nodeStatusReportFrequency": "1m",
-            **({"cgroupDriver": "systemd"} if node in plan.machines else of_container),
+            **({} if node in plan.machines else of_container),
         },
         indent=1,
     )
@@ -77,11 +77,12 @@ def kubelet(plan: Plan, node: str) -> str:
 
 def kube_proxy(plan: Plan, node: str) -> str:
     """KubeProxyConfiguration as JSON. In a container it leaves the limits of conntrack alone: they are the host's."""
+    on_host_kernel = plan.mixed and node in plan.containers  # which may have no IPVS
     return json.dumps(
         {
             "kind": "KubeProxyConfiguration",
             "apiVersion": "kubeproxy.config.k8s.io/v1alpha1",
-            "mode": plan.options.proxy,
+            "mode": "nftables" if on_host_kernel and plan.options.proxy == "ipvs" else plan.options.proxy,
             "hostnameOverride": node,
             "clusterCIDR": plan.pods,
             "clientConnection": {"kubeconfig": "/pki/proxy.kubeconfig"},

@@ -58,7 +58,8 @@ spec:
           args: [-conf, /etc/coredns/Corefile]
           readinessProbe:
             httpGet: {path: /ready, port: 8181}
-            periodSeconds: 1
+            periodSeconds: $period
+            timeoutSeconds: $period
           volumeMounts:
             - {name: config, mountPath: /etc/coredns}
       volumes:

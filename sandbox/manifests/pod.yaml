@@ -1,4 +1,4 @@
-# One per node; $$name, $$node and $$port are filled in.
+# One per node; $$name, $$node, $$port and $$period are filled in.
 apiVersion: v1
 kind: Pod
 metadata:
@@ -16,4 +16,5 @@ spec:
         - containerPort: $port
       readinessProbe:
         httpGet: {path: /healthz, port: $port}
-        periodSeconds: 1
+        periodSeconds: $period
+        timeoutSeconds: $period

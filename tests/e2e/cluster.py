@@ -63,7 +63,7 @@ class Cluster:
 
     def kubectl(self, *arguments: str, stdin: str = "", timeout: float = 2 * PATIENCE) -> str:
         """Raises ``CommandFailed`` with kubectl's words."""
-        return sandbox.kubectl(self.plan, *arguments, stdin=stdin, timeout=timeout)
+        return sandbox.kubectl(self.plan, *arguments, stdin=stdin, timeout=timeout * self.plan.slowness)
 
     # what kubectl would do, without starting it
 

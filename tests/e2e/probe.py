@@ -1,6 +1,7 @@
 """Runs in a pod. ``serve PORT``: echoes TCP. ``hold ADDRESS PORT``: one connection, a number every 10 ms, until a line on stdin.
 
 Prints JSON then: how many numbers were sent and came back, and the longest time (seconds) in which none came back.
+``reconnect ADDRESS PORT``: the same with a new connection for each number, five times a second.
 """
 
 from __future__ import annotations
@@ -57,7 +58,22 @@ def hold(address: str, port: int) -> dict[str, object]:
     return {"sent": sent, "came": came // NUMBER.size, "longest": round(longest, 3)}
 
 
+def reconnect(address: str, port: int) -> dict[str, object]:
+    """Raises ``OSError`` when a connection fails."""
+    seconds: list[float] = []
+    print("held", flush=True)
+    while not select.select([sys.stdin], [], [], 0.2)[0]:
+        began = time.monotonic()
+        with socket.create_connection((address, port), timeout=60) as link:
+            link.sendall(b"?")
+            if link.recv(1) != b"?":
+                raise ConnectionError("the other side closed the connection")
+        seconds.append(time.monotonic() - began)
+    return {"connections": len(seconds), "retried": sum(one >= 1 for one in seconds), "longest": round(max(seconds), 3)}
+
+
 if __name__ == "__main__":
     if sys.argv[1] == "serve":
         Server(("::", int(sys.argv[2])), Echo).serve_forever()
-    print(json.dumps(hold(sys.argv[2], int(sys.argv[3]))), flush=True)
+    client = hold if sys.argv[1] == "hold" else reconnect
+    print(json.dumps(client(sys.argv[2], int(sys.argv[3]))), flush=True)

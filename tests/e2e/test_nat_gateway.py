@@ -65,8 +65,10 @@ def db(cluster: Cluster) -> Iterator[Pod]:
         pod_spec(NAME, name, node=node, image=AGNHOST, notes={"ovn.kubernetes.io/ip_address": each(INSIDE, number)})
         for name, node, number in (("web", "node2", WEB), ("db", "node3", DB))
     ]
-    for node in cluster.all("node"):
-        cluster.on(node["metadata"]["name"], "ip", "link", "set", "eth2", "up")
+    # The ProviderNetwork of an earlier test sets the NIC down again when it gives it back.
+    set_up = "! ls /run/openvswitch/uplinks/*.json && ip link set eth2 up"
+    for node in cluster.plan.nodes:
+        cluster.eventually(lambda node=node: not cluster.on(node, "sh", "-c", set_up), f"eth2 of {node}")
     try:
         cluster.create(*objects)
         _, started = cluster.run_pods(NAME, *pods)  # first, so that no Pod of the gateway takes their addresses

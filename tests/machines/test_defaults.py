@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import json
-import sys
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from functools import partial
@@ -11,7 +10,7 @@ from functools import partial
 import pytest
 
 from ovnloom.sandbox import cluster as sandbox
-from ovnloom.sandbox import install, machines, teardown
+from ovnloom.sandbox import datacentre, install, machines, teardown
 from ovnloom.sandbox.command import run
 from ovnloom.sandbox.paths import CHECKOUT
 from ovnloom.sandbox.plan import OUTSIDE
@@ -37,19 +36,20 @@ def echo(cluster: Cluster) -> Iterator[Pod]:
 
 
 @contextmanager
-def traffic(argv: Callable[..., list[str]], python: str, address: str) -> Iterator[dict[str, float]]:
-    """Pings at 10 ms and a TCP connection to *address*, which must survive. Afterwards the dict has the pings' figures."""
+def traffic(argv: Callable[..., list[str]], address: str) -> Iterator[dict[str, float]]:
+    """Pings at 10 ms, one TCP connection that must survive, and new ones that must succeed. Afterwards the dict has the figures."""
     figures: dict[str, float] = {}
-    tcp = Stream(argv(python, "-c", PROBE, "hold", address, str(ECHO_PORT)))
-    assert tcp.next_line() == "held\n"
+    tcp, new = (Stream(argv("python3", "-c", PROBE, client, address, str(ECHO_PORT))) for client in ("hold", "reconnect"))
+    assert tcp.next_line() == new.next_line() == "held\n"
     pinging = Stream(argv("sh", "-c", PING.format(address)))
     pinging.wait_for("bytes from")
     try:
         yield figures
     finally:
-        printed, held = pinging.end(), tcp.end()
+        printed, held, made = pinging.end(), tcp.end(), new.end()
     answered = {int(number) for _, number in REPLY.findall(printed)}
     figures |= pings(printed) | {"lost": max(answered) - len(answered)}  # those on their way at the end are not lost
+    figures |= {f"new {name}": figure for name, figure in json.loads(made).items()}
     assert figures["sent"] - max(answered) < 100, "the replies came back"
     assert json.loads(held)["sent"] == json.loads(held)["came"] > 0
 
@@ -107,7 +107,7 @@ def test_a_network_policy(cluster: Cluster, namespace: str) -> None:
 
 @pytest.mark.parametrize("how", ["deletion", "rollout"])
 def test_ovs_ovn_is_replaced_without_a_lost_packet(cluster: Cluster, echo: Pod, record: Record, how: str) -> None:
-    with traffic(from_a_pod(cluster), "python3", echo.addresses["4"]) as figures:
+    with traffic(from_a_pod(cluster), echo.addresses["4"]) as figures:
         if how == "deletion":
             cluster.kubectl("-n", SYSTEM, "delete", "pod", "-l", "app=ovs", f"--field-selector=spec.nodeName={WORKER}")
         else:
@@ -117,28 +117,37 @@ def test_ovs_ovn_is_replaced_without_a_lost_packet(cluster: Cluster, echo: Pod, 
     assert figures["lost"] == 0
 
 
-def test_the_only_nic_is_taken_and_given_back(cluster: Cluster, record: Record) -> None:
+def take_and_give_back(cluster: Cluster, *, exchange_names: bool) -> None:
     def holder() -> str:
-        return cluster.on(WORKER, "ip", "-o", "address", "show", "to", address).split()[1]
+        return cluster.on(WORKER, "ip", "-o", "address", "show", "to", cluster.node_address(WORKER, "4")).split()[1]
 
-    address, routes = cluster.node_address(WORKER, "4"), ("ip", "route", "show", "dev", "eth0")
+    routes = ("ip", "route", "show", "dev", "eth0")
     before = cluster.on(WORKER, *routes)
-    network = custom("ProviderNetwork", "wire", defaultInterface="eth0", excludeNodes=["node1"])
+    network = custom("ProviderNetwork", "wire", defaultInterface="eth0", excludeNodes=["node1"], exchangeLinkName=exchange_names)
+    with applied(cluster, network):
+        cluster.eventually(lambda: cluster.get("provider-network", "wire").get("status", {}).get("ready"), "the takeover")
+        assert holder() == ("eth0" if exchange_names else "br-wire")
+        assert "openvswitch" in cluster.on(WORKER, "ip", "-d", "link", "show", holder())
+        pods_talk(cluster)
+    cluster.eventually(lambda: "br-wire" not in cluster.on(WORKER, "ls", "/sys/class/net"), "the end of the bridge")
+    cluster.eventually(lambda: "configured" in cluster.on(WORKER, "networkctl", "list", "eth0"), "systemd-networkd has the NIC again")
+    assert holder() == "eth0" and cluster.on(WORKER, *routes) == before
+
+
+def test_the_only_nic_is_taken_and_given_back(cluster: Cluster, record: Record) -> None:
     serving = Stream(cluster.on_argv(WORKER, "sh", "-c", f'python3 -c "$0" serve {ECHO_PORT} & read end; kill $!', PROBE))
     try:
         cluster.eventually(lambda: bool(cluster.on(WORKER, "ss", "-Hltn", f"sport = {ECHO_PORT}")), "the server")
-        with traffic(cluster.outside_argv, sys.executable, address) as figures:
-            with applied(cluster, network):
-                cluster.eventually(lambda: cluster.get("provider-network", "wire").get("status", {}).get("ready"), "the takeover")
-                assert holder() == "br-wire"
-                pods_talk(cluster)
-            cluster.eventually(lambda: "br-wire" not in cluster.on(WORKER, "ls", "/sys/class/net"), "the end of the bridge")
+        with traffic(partial(datacentre.on_host, cluster.plan, "router"), cluster.node_address(WORKER, "4")) as figures:
+            take_and_give_back(cluster, exchange_names=False)
     finally:
         serving.end()
     record("takeover of the only NIC", figures)
     assert figures["lost"] <= 100, "a second of pings"
-    assert holder() == "eth0" and cluster.on(WORKER, *routes) == before
-    cluster.eventually(lambda: "configured" in cluster.on(WORKER, "networkctl", "list", "eth0"), "systemd-networkd has the NIC again")
+
+
+def test_the_only_nic_exchanges_its_name_with_the_bridge(cluster: Cluster) -> None:
+    take_and_give_back(cluster, exchange_names=True)
 
 
 @pytest.mark.parametrize("node", [WORKER, "node1"])
@@ -176,4 +185,4 @@ def test_helm_uninstall_leaves_nothing_on_the_nodes(cluster: Cluster) -> None:
         assert "ovnloom" not in cluster.on(node, "nft", "list", "tables")
         folders = "/etc/cni/net.d /usr/lib/cni /opt/cni/bin /etc/origin /run/openvswitch /run/ovn /run/ovn-central"
         left = cluster.on(node, "sh", "-c", f"find {folders} ! -type d 2>/dev/null; true").split()
-        assert not [file for file in left if not file.endswith(("/loopback", "/portmap", "/macvlan", "/ipvlan"))]
+        assert not left

@@ -1,4 +1,7 @@
-"""docs/install.md word for word, on two machines of its own. Run it with ``./loom test node``, while no other bed is up."""
+"""docs/install.md on two machines of its own. Run it with ``./loom test node``, while no other bed is up.
+
+The control plane is in a container, which the value ``nodes`` excludes: an emulated processor cannot carry it.
+"""
 
 from __future__ import annotations
 
@@ -14,6 +17,6 @@ __all__ = ["bed", "plan", "program", "pytestmark", "test_from_kubeadm_to_pods_th
 
 @pytest.fixture
 def options(plan: Plan) -> Options:
-    chosen = Options(nodes=0, machines=2, stack="ipv4")
+    chosen = Options(nodes=1, machines=2, stack="ipv4")
     build_disk(GuestDisk(plan.cache, chosen.kernel), Board(), install=True)
     return chosen

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 import re
 import shutil
 from collections.abc import Iterator
@@ -10,7 +11,7 @@ from pathlib import Path
 import pytest
 
 from ovnloom.sandbox import build, golang, images, install, kubeadm, product, store, supply
-from ovnloom.sandbox.cluster import in_lan, kubernetes_environment
+from ovnloom.sandbox.cluster import in_lan, kubectl, kubernetes_environment
 from ovnloom.sandbox.command import run
 from ovnloom.sandbox.container import Machine, execute
 from ovnloom.sandbox.images import Support
@@ -26,6 +27,10 @@ __all__ = ["plan", "pytestmark"]
 PAGE = (CHECKOUT / "docs/install.md").read_text().split("\n## ")[0]
 # The kernel of this machine may have no module for the switch: what the page says of such nodes.
 NO_MODULE = " --set networking.DATAPATH_TYPE=netdev,networking.IFACE=eth1"
+# Beside machines, the container that has the control plane gets no network: the chart has one datapath for all nodes.
+NOT_NODE1 = {"matchExpressions": [{"key": "node-role.kubernetes.io/control-plane", "operator": "DoesNotExist"}]}
+WORKERS = {"nodeAffinity": {"requiredDuringSchedulingIgnoredDuringExecution": {"nodeSelectorTerms": [NOT_NODE1]}}}
+WORKERS_ONLY = f" --set-json 'nodes.affinity={json.dumps(WORKERS)}'"
 
 
 def fill_nginx(cache: Cache, folder: Path) -> None:
@@ -74,8 +79,8 @@ def test_from_kubeadm_to_pods_that_talk(bed: Plan) -> None:
 
     *_, network, pods = blocks(PAGE, "sh")
     with install.explained(bed):
-        shell(re.sub("(?m)^helm install .*$", lambda line: line[0] + (NO_MODULE if bed.containers else ""), network))
-        install.wait_nodes(bed)
+        shell(re.sub("(?m)^helm install .*$", lambda line: line[0] + (WORKERS_ONLY if bed.machines else NO_MODULE), network))
+        kubectl(bed, "wait", "--for=condition=Ready", "node", *(bed.machines or bed.nodes), install.timeout(bed))
         answer = shell(pods)
     assert "NOW: " in answer, "the page of agnhost"
     for said in re.findall("`(kubectl [^`]*ovnloom status)`", PAGE):
