@@ -47,6 +47,9 @@ MTUBytes=1450
 DHCP=ipv4
 IPv6AcceptRA=no
 Address={NODE6}/64
+[Route]
+Destination=fd00:77::/64
+Gateway={ROUTER6}
 [RoutingPolicyRule]
 From={NODE}
 Table=100
@@ -112,10 +115,12 @@ class Server:
 
 
 @pytest.fixture
-def server(a_wire: Wire, tmp_path: Path) -> Iterator[Server]:
+def server(a_wire: Wire, tmp_path: Path, request: pytest.FixtureRequest) -> Iterator[Server]:
+    """Its parameter, if any, has more options of dnsmasq."""
     made = Server(tmp_path)
     options = ["--no-daemon", "--conf-file=/dev/null", "--port=0", "--no-resolv", "--no-ping", "--interface=ens6", "--dhcp-authoritative"]
     options += [f"--dhcp-range={NODE},{NODE},1h", f"--dhcp-option=option:dns-server,{NAME_SERVER}", f"--dhcp-leasefile={made.leases}"]
+    options += getattr(request, "param", ())
     with made.log.open("w") as log, subprocess.Popen(["ip", "netns", "exec", a_wire.name, "dnsmasq", *options], stderr=log) as process:
         try:
             wait(lambda: "IP range" in made.log.read_text(), "dnsmasq")
@@ -277,6 +282,29 @@ async def test_a_lease_that_is_not_renewed_is_reported(a_node: Node, a_wire: Wir
             nft("delete table ip silent")
             await until(made, lambda: not made.reports["office"].warning)
             await given_back(made)
+
+
+@on_demand
+@pytest.mark.parametrize("server", [("--dhcp-option=option:T1,10", "--dhcp-option=option:T2,20")], indirect=True, ids=["early"])
+@pytest.mark.parametrize("client", ["dhclient -d", "dhcpcd --nobackground --ipv4only --noarp"])
+async def test_a_client_on_the_nic_renews_its_lease(a_node: Node, a_wire: Wire, server: Server, client: str) -> None:
+    ip(f"link set ens5 mtu 1450 up\naddress add {NODE6}/64 dev ens5 nodad")
+    with subprocess.Popen([*client.split(), "ens5"]) as process:  # noqa: ASYNC220
+        try:
+            await eventually(lambda: addresses("ens5") == OWN and not unreachable(a_wire), "a lease")
+            async with running(a_node) as made:
+                await taken(made, UPLINK)
+                for _ in range(3):
+                    await renewed(server, server.heard("ACK"))
+                    assert not unreachable(a_wire)
+                assert addresses("br-office") == OWN
+                await given_back(made)
+            await renewed(server, server.heard("ACK"))
+            assert addresses("ens5") == OWN and not unreachable(a_wire)
+        finally:
+            process.terminate()
+            process.wait()
+            reset_nic()
 
 
 @pytest.mark.parametrize("exchange_names", [False, pytest.param(True, marks=on_demand)])
