@@ -68,6 +68,8 @@ def up(plan: Plan, board: Board, *, install_packages: bool, bare: bool, origin: 
         plan.save(facts)
         if not bare:
             plan.save(facts | install.install(plan, board))
+        elif plan.machines:  # as after kubeadm init, CoreDNS waits for a network
+            cluster.kubectl(plan, "apply", "-f", "-", stdin=install.coredns(plan))
         return True
 
 

@@ -145,13 +145,16 @@ def troubles(plan: Plan) -> str:
     return "\n".join([pods.strip(), *events.strip().splitlines()[-8:]])
 
 
+def coredns(plan: Plan) -> str:
+    return Template((HERE / "manifests/coredns.yaml").read_text()).substitute(dns=plan.dns, period=plan.slowness)
+
+
 def manifests(plan: Plan) -> str:
     """CoreDNS, and one test pod per node: a1 on node1, a2 on node2, …"""
     folder = HERE / "manifests"
     pod = Template((folder / "pod.yaml").read_text())
-    coredns = Template((folder / "coredns.yaml").read_text()).substitute(dns=plan.dns, period=plan.slowness)
     pods = [pod.substitute(name=f"a{number_of(node)}", node=node, port=PORT, period=plan.slowness) for node in plan.nodes]
-    return "\n---\n".join([coredns, (folder / "services.yaml").read_text(), *pods])
+    return "\n---\n".join([coredns(plan), (folder / "services.yaml").read_text(), *pods])
 
 
 def check_pods(plan: Plan) -> None:

@@ -200,21 +200,26 @@ def move(
     ipv6_routes = [request for request in requests if request.kind == NEW_ROUTE and request.message.header[0] == socket.AF_INET6]
     multipath = [request for request in ipv6_routes if request.message.get(RTA_MULTIPATH)]
     ordered = [request for request in requests if request not in multipath] + multipath + list(last)
-    return [f"{describe(request.message, request.kind)}: {error.strerror}" for request, error in real_errors(netlink.send(ordered))]
+    return _send(netlink, ordered)
 
 
 def apply(netlink: Netlink, configuration: Configuration, target: int) -> list[str]:
     """Adds *configuration* to the device with the index *target*. Returns a message for each request that the kernel refused."""
-    refused = real_errors(netlink.send(list(additions(configuration, target))))
-    return [f"{describe(request.message, request.kind)}: {error.strerror}" for request, error in refused]
+    return _send(netlink, list(additions(configuration, target)))
 
 
-def announce_prefix_routes(netlink: Netlink, device: Device) -> None:
-    """Deletes and adds the routes to the blocks of *device* in one system call, so that the kernel notifies other programs of them."""
-    for route in read(netlink, device).routes:
-        if route.header[5] == _BY_KERNEL and not _gateway(route):
-            one = Configuration(routes=(route,))
-            netlink.send([*removals(one, device.index), *additions(one, device.index)])
+def announce_prefix_routes(netlink: Netlink, device: Device) -> list[str]:
+    """Deletes and adds the routes to the blocks of *device* in one system call, so that the kernel notifies other programs of them.
+
+    Returns a message for each request that the kernel refused.
+    """
+    routes = [route for route in read(netlink, device).routes if route.header[5] == _BY_KERNEL and not _gateway(route)]
+    singles = [Configuration(routes=(route,)) for route in routes]
+    return _send(netlink, [request for one in singles for request in (*removals(one, device.index), *additions(one, device.index))])
+
+
+def _send(netlink: Netlink, requests: list[Request]) -> list[str]:
+    return [f"{describe(request.message, request.kind)}: {error.strerror}" for request, error in real_errors(netlink.send(requests))]
 
 
 def describe(message: Message, kind: int) -> str:

@@ -95,7 +95,7 @@ def give_back(
     rules.restore(note)
     left = list(_not_returned(rest))
     try:
-        host_services.manage_again(note)
+        host_services.manage_again(note, report)
     except dbus.Denied as error:
         report(f"the host's network service refuses to manage {note.nic} again: {error}")
     except OSError as error:

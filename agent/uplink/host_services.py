@@ -171,12 +171,12 @@ def _keep_resolv_conf(note: TakeoverNote, path: str, warnings: list[str]) -> Non
         network_manager.keep_name_servers(path, note.ifindex)
 
 
-def manage_again(note: TakeoverNote) -> None:
+def manage_again(note: TakeoverNote, report: Callable[[str], None]) -> None:
     """Undoes ``unmanage``, however far that got. Raises ``OSError``, also where the host's bus is not mounted."""
     if note.has_service and not dbus.BUS.exists():
         raise OSError("there is no D-Bus here")
     if note.networkd_runs or networkd.file_of(note.network).exists():
-        _remind_networkd_of_routes(note)
+        _remind_networkd_of_routes(note, report)
         networkd.stop_ignoring(note.network)
     for one in (note, *note.vlan_notes):
         if one.managed_by_network_manager and dbus.runs(network_manager.SERVICE):
@@ -187,13 +187,14 @@ def manage_again(note: TakeoverNote) -> None:
             network_manager.forget_name_servers(one.ifindex)
 
 
-def _remind_networkd_of_routes(note: TakeoverNote) -> None:
+def _remind_networkd_of_routes(note: TakeoverNote, report: Callable[[str], None]) -> None:
     """systemd-networkd 257 forgets a prefix route of the NIC when the same one leaves the bridge, and then never configures a gateway."""
     with Netlink() as netlink:
         devices = netlink.devices()
         for one in (note, *note.vlan_notes):
             if link := device.by_name(devices, one.nic):
-                configuration.announce_prefix_routes(netlink, link)
+                for message in configuration.announce_prefix_routes(netlink, link):
+                    report(f"{one.nic}: {message}")
 
 
 def _activate(path: str, connection: str) -> None:
