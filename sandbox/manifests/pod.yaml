@@ -5,6 +5,7 @@ metadata:
   name: $name
   labels: {app: a}
 spec:
+  tolerations: [{operator: Exists, effect: NoExecute}]  # nobody would create it again, and a machine takes long to come back
   nodeName: $node
   terminationGracePeriodSeconds: 0
   containers:

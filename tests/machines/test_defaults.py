@@ -55,10 +55,11 @@ def traffic(argv: Callable[..., list[str]], address: str) -> Iterator[dict[str, 
 
 
 def from_a_pod(cluster: Cluster) -> Callable[..., list[str]]:
-    """Makes the command line of a program of node1 that runs in the network of the Pod a1."""
+    """Makes the command line of a program of node1 that runs in the network of the Pod a1, with a Pod's share of the CPU."""
     [status] = cluster.get("pod", "a1", "default")["status"]["containerStatuses"]
     state = cluster.on("node1", "runc", "--root=/run/containerd/runc/k8s.io", "state", status["containerID"].partition("//")[2])
-    return partial(cluster.on_argv, "node1", "nsenter", "-n", "-t", str(json.loads(state)["pid"]))
+    as_a_pod = ("systemd-run", "--quiet", "--scope", "--slice=kubepods-burstable.slice", "-pCPUWeight=1", "--expand-environment=no")
+    return partial(cluster.on_argv, "node1", *as_a_pod, "nsenter", "-n", "-t", str(json.loads(state)["pid"]))
 
 
 def rolled_out(cluster: Cluster) -> None:

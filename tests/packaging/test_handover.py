@@ -79,7 +79,15 @@ def test_a_broken_image_gives_the_switch_back(node: SwitchNode, program: str) ->
 
 def test_a_pod_that_does_not_become_ready_gives_the_switch_back(node: SwitchNode) -> None:
     new = node.start(NODE_IPS=UNREACHABLE, HANDOVER_TIMEOUT="2")
-    assert new.status() == 1 and "not ready after 2 s" in new.log.read_text()
+    assert new.status() == 1 and re.search(r"not ready after \d+ s", new.log.read_text())
+
+
+@pytest.mark.on_demand
+def test_a_pod_that_has_given_up_does_not_become_ready(node: SwitchNode) -> None:
+    """Its flows come while it stops. Were it Ready for a moment, the DaemonSet would delete the Pod that gets the switch back."""
+    gives_up = 'ln -s failed /run/openvswitch/turns/outcome; exec /usr/bin/ovn-controller "$@"'
+    new = node.start(PATH=node.image_with("ovn-controller", gives_up), HANDOVER_TIMEOUT="10")
+    assert new.status() == 1 and "the old Pod gets the switch back" in new.log.read_text()
 
 
 def test_wrong_values_and_a_restart_of_the_old_container_touch_nothing(node: SwitchNode) -> None:

@@ -33,7 +33,7 @@ FILES = {
     "log-ovn": r"(ovn-controller|ovn-northd|ovsdb-server-(nb|sb|nodes))\.log(\.1)?",
     "log-openvswitch": r"(ovs-vswitchd|ovsdb-server)\.log(\.1)?",
     "run-openvswitch": PROGRAM + r"|db\.sock|br-(int|phy|wg)\.(mgmt|snoop)|kube-ovn-daemon\.sock|br-int\.saved(\.new)?|handover",
-    "run-openvswitch/turns": r"owner|next|waiting|request|generation|restored|started-.*|former-(scripts|settings)",
+    "run-openvswitch/turns": r"owner|next|waiting|request|generation|outcome|restored|started-.*|former-(scripts|settings)",
     "run-openvswitch/pinger": r"(health|switch)\.sock",
     "run-openvswitch/pod-ports": r".*\.(json|new)",
     "run-openvswitch/pod-networks": r".*\.(json|new)",

@@ -7,12 +7,16 @@
 # $T/owner       lock          $T/next        lock of the Pod that has asked and waits for `owner`
 # $T/request     FIFO to ask   $T/waiting     shared lock of all Pods that wait
 # $T/generation  the owner's   $T/started-UID that Pod has been ready
+# $T/outcome     whether the owner has become ready or has given up
 # $R/handover    exists from the request until the switch is ready again; probes.py and kube-ovn-cni are patient meanwhile
 T=$R/turns
 STARTED=$T/started-${POD_UID:-}
 mkdir -p $T && rm -f "$STARTED" && exec 7>>$T/waiting 8>>$T/next 9>>$T/owner || exit 1
 [ -p $T/request ] || mkfifo -m 600 $T/request || [ -p $T/request ] || exit 1
 
+decide() { # decide ready|failed: the first one counts. If a Pod that gives up became Ready, the DaemonSet would delete the old one
+  ln -s "$1" $T/outcome 2>/dev/null || [ "$(readlink $T/outcome)" = "$1" ]
+}
 is_newest() { # a container of the old Pod that restarts must not take the switch back
   local owners=0
   [ ! -s $T/generation ] || owners=$(<$T/generation)

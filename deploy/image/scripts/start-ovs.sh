@@ -8,7 +8,7 @@
 # TUNNEL_TYPE, OVN_REMOTE_PROBE_INTERVAL (ms), OVN_REMOTE_OPENFLOW_INTERVAL (s), DISABLE_MODULES_MANAGEMENT, PROBE_PORT
 # POD_UID, POD_GENERATION  which Pod this is, and of which template of its DaemonSet
 # SUCCESSOR_TIMEOUT (s)    how long the switch runs on after SIGTERM, for the next Pod to take over
-# HANDOVER_TIMEOUT (s)     how long a new Pod has to become ready, before the old one gets the switch back
+# HANDOVER_TIMEOUT (s)     how long a new Pod has to become ready, before the old one gets the switch back; up to five times that on a busy node
 # shellcheck disable=SC2317,SC2329  # keeper.sh calls the functions
 [ "${1:-}" = --hands-over ] || exec bash "$0" --hands-over # so that other Pods see it (handover.sh)
 set -uo pipefail
@@ -121,12 +121,22 @@ run_probes() { exec ./probes.py switch serve "$PROBE_PORT"; }
 stop_probes() { kill -TERM "$1" 2>/dev/null; }
 
 give_up() { # give_up REASON: a Pod that has never been ready ends, if another one can run the switch
-  [ ! -e "$STARTED" ] && { another_pod_waits || former_pod_waits; } || return 0
+  [ ! -e "$STARTED" ] && { another_pod_waits || former_pod_waits; } && decide failed || return 0
   log "$1: the old Pod gets the switch back"
   kill -USR2 $$
 }
 crashed() { give_up "$1 has ended before this Pod was ready"; }
-limit_handover() { nap "${HANDOVER_TIMEOUT:-300}" && give_up "not ready after ${HANDOVER_TIMEOUT:-300} s ($(./probes.py switch ready))"; }
+limit_handover() { # while the node is short of CPU, time counts a fifth
+  local timeout=${HANDOVER_TIMEOUT:-300} began=$SECONDS step left load busy
+  step=$(((timeout + 29) / 30)) left=$((5 * timeout)) busy=$((2 * $(getconf _NPROCESSORS_ONLN)))
+  while ((left > 0)); do
+    nap $step
+    [ -e $R/handover ] && touch -c $R/handover || return 0
+    read -r load _ </proc/loadavg
+    left=$((left - (${load%.*} > busy ? step : 5 * step)))
+  done
+  give_up "not ready after $((SECONDS - began)) s ($(./probes.py switch ready))"
+}
 
 declare -A keeper=()
 helpers=() probes="" handed_over=""
@@ -139,7 +149,7 @@ in_background() {
   helpers+=($!)
 }
 start_daemons() { # each replaces that of the Pod before, the switch last: until then it forwards
-  rm -f $RESTORED
+  rm -f $RESTORED $T/outcome
   in_background hear_request
   freeze_former_pod && end_daemon ovn-controller && prepare_database && make_database_file || return 1
   [ ! -e $R/handover ] || in_background limit_handover

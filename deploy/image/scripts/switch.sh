@@ -78,6 +78,7 @@ started_switch() {
   [ -z "$TUNNEL_NIC" ] || take_addresses "$1"
   touch $RESTORED
   retry "$1" ./flows.py replaced || return 1
+  decide ready || return 0
   vsctl remove Open_vSwitch . external_ids ovn-ofctrl-wait-before-clear
   rm -f $R/handover $T/started-*
   touch "$STARTED"
