@@ -90,7 +90,8 @@ def up(
     begun, plan = time.monotonic(), plan_of(name, Options(containers, stack, proxy, masters, beside, machines, kernel))
     board = Board()
     if bed.up(plan, board, install_packages=not no_install, bare=bare, origin=origin_of(download, from_source)):
-        board.say(f"the bed {name!r} is up after {time.monotonic() - begun:.1f} s; try: ./loom kubectl get pods -A -o wide")
+        hint = "it has no network yet (sandbox/README.md, Install by hand)" if bare else "try: ./loom kubectl get pods -A -o wide"
+        board.say(f"the bed {name!r} is up after {time.monotonic() - begun:.1f} s; {hint}")
     else:
         board.say(f"the bed {name!r} is up already, with the present code: nothing to do")
 

@@ -1,4 +1,4 @@
-"""The chart's defaults on a bed of machines alone. Without KVM these tests take most of an hour, so only a file that is named runs:
+"""The chart's defaults on a bed of machines alone. Without KVM these tests take over an hour, so only a file that is named runs:
 
 ./loom up --machines 2 && ./loom test e2e tests/machines/test_defaults.py
 """
