@@ -14,7 +14,7 @@ from ovnloom.sandbox import container, datacentre, machines, network, pki, setti
 from ovnloom.sandbox.command import CommandFailed, run, start, succeeds
 from ovnloom.sandbox.container import Machine
 from ovnloom.sandbox.paths import CHECKOUT, HERE
-from ovnloom.sandbox.plan import Plan
+from ovnloom.sandbox.plan import Plan, host_slowness
 from ovnloom.sandbox.progress import Board
 from ovnloom.sandbox.ready import until
 
@@ -78,7 +78,8 @@ def boot_bare(plan: Plan, board: Board) -> None:
         start_all(plan, CONTROL_PLANE)
         surroundings = pool.submit(datacentre.make, plan)
         boots = [pool.submit(boot_machine, plan, node) for node in plan.nodes]
-        until(lambda: succeeds(kubectl_argv(plan, "get", "--raw", "/readyz"), timeout=5), "the API server", 90 * plan.slowness)
+        ready = kubectl_argv(plan, "get", "--raw", "/readyz")
+        until(lambda: succeeds(ready, timeout=5 * plan.slowness), "the API server", 90 * plan.slowness)
         start_all(plan, CONTROLLERS)
         for boot in boots:
             boot.result()
@@ -111,7 +112,8 @@ def boot_machine(plan: Plan, node: str, runtime: str = settings.RUNTIME) -> Mach
 
 def start_containerd(machine: Machine) -> None:
     container.launch(machine, ["containerd"], "containerd")
-    until(lambda: succeeds(["runc", "exec", machine.container, "ctr", "version"], timeout=5), f"{machine.name}: containerd", 60)
+    version, slowness = ["runc", "exec", machine.container, "ctr", "version"], host_slowness()
+    until(lambda: succeeds(version, timeout=5 * slowness), f"{machine.name}: containerd", 60 * slowness)
 
 
 def start_kubernetes(plan: Plan, node: str) -> None:

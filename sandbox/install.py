@@ -3,7 +3,8 @@
 from __future__ import annotations
 
 import json
-from collections.abc import Iterator
+import re
+from collections.abc import Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager
 from itertools import product as pairs
@@ -29,6 +30,7 @@ RELEASE = "ovnloom"
 PATIENCE = 180  # seconds
 UNCHECKED = "--disable-openapi-validation"  # Helm takes longer for it than for the rest; tests/packaging/test_install.py has it done
 PORT = 8080
+TIMED_OUT = re.compile("Timeout|timed out|deadline exceeded|handshake timeout|in the time allotted")
 
 
 def chart_key(plan: Plan) -> str:
@@ -51,7 +53,7 @@ def install(plan: Plan, board: Board) -> dict[str, str]:
         with board.step("nodes Ready"):
             wait_nodes(plan)
         with board.step("CoreDNS and test pods"):
-            kubectl(plan, "apply", "-f", "-", stdin=manifests(plan))
+            apply_manifests(plan)
             wait_pods(plan)
         with board.step("pods talk"):
             check_pods(plan)
@@ -66,7 +68,7 @@ def upgrade(plan: Plan, board: Board) -> dict[str, str]:
         with board.step("helm upgrade"):
             dev.import_image(plan)  # what the chart changes starts with it
             helm(plan)
-            kubectl(plan, "apply", "-f", "-", stdin=manifests(plan))
+            apply_manifests(plan)
         with board.step("pods with the present code"):
             dev.replace_pods(plan)
             wait_nodes(plan)
@@ -96,7 +98,24 @@ def helm(plan: Plan, *values: Path) -> None:
     argv = [str(plan.bin / "helm"), "upgrade", "--install", RELEASE, str(CHART), "-n", NAMESPACE, UNCHECKED, "--force-conflicts"]
     argv += [word for file in (own, *values) for word in ("-f", str(file))]
     home = {f"HELM_{kind}_HOME": str(plan.folder / "helm") for kind in ("CACHE", "CONFIG", "DATA")}
-    run(in_lan(plan, *argv), env=kubernetes_environment(plan) | home)
+    patiently(plan, lambda: run(in_lan(plan, *argv), env=kubernetes_environment(plan) | home))
+
+
+def apply_manifests(plan: Plan) -> None:
+    """Without validation in the client: the API server's OpenAPI document is its most expensive answer."""
+    patiently(plan, lambda: kubectl(plan, "apply", "--validate=false", "--openapi-patch=false", "-f", "-", stdin=manifests(plan)))
+
+
+def patiently(plan: Plan, apply: Callable[[], object]) -> None:
+    """Applies again while the API server of a slow bed times out. Each attempt leaves it less to do."""
+    for attempts_left in reversed(range(plan.slowness)):
+        try:
+            apply()
+        except CommandFailed as error:
+            if not attempts_left or not TIMED_OUT.search(error.output):
+                raise
+        else:
+            return
 
 
 def timeout(plan: Plan, seconds: int = PATIENCE) -> str:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import os
 import re
 from dataclasses import asdict, dataclass
 from pathlib import Path
@@ -28,6 +29,13 @@ class BadPlan(Exception):
     """The user asked for a bed that cannot be; the message says why."""
 
 
+def host_slowness() -> int:
+    """The factor for timeouts that the user chose for a slow host. Raises ``BadPlan``."""
+    if not re.fullmatch("[1-9][0-9]?", given := os.environ.get("OVNLOOM_SLOWNESS") or "1"):
+        raise BadPlan(f"OVNLOOM_SLOWNESS={given}: it multiplies the timeouts, so give a whole number from 1 to 99")
+    return int(given)
+
+
 @dataclass(frozen=True, slots=True)
 class Options:
     """What the user chose. *beside*: the name of another bed, to whose switches this one is wired.
@@ -45,6 +53,7 @@ class Options:
 
     def check(self) -> None:
         """Raises ``BadPlan``."""
+        host_slowness()
         total = self.nodes + self.machines
         if min(self.nodes, self.machines) < 0 or not 1 <= total <= MAX_NODES:
             given = f"--nodes {self.nodes}" + (f" --machines {self.machines}" if self.machines else "")
@@ -123,7 +132,7 @@ class Plan:
     @property
     def slowness(self) -> int:
         """The factor for timeouts: guests may be emulated."""
-        return 5 if self.machines else 1
+        return max(host_slowness(), 5 if self.machines else 1)
 
     @property
     def masters(self) -> list[str]:

@@ -6,6 +6,8 @@ import time
 from collections.abc import Callable
 from typing import TypeVar
 
+from ovnloom.sandbox.plan import host_slowness
+
 SHORTEST, LONGEST = 0.05, 0.5  # seconds between two questions: each may start processes, so the longer it takes, the fewer are asked
 Answer = TypeVar("Answer")
 
@@ -21,5 +23,5 @@ def until(probe: Callable[[], Answer], what: str | Callable[[], str], seconds: f
         passed = time.monotonic() - began
         if passed > seconds:
             raise TooLate(f"{what if isinstance(what, str) else what()}: not within {seconds:.0f} s")
-        time.sleep(min(SHORTEST + passed / 10, LONGEST))
+        time.sleep(min(SHORTEST + passed / 10, LONGEST * host_slowness()))
     return answer

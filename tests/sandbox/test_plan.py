@@ -16,6 +16,14 @@ def test_only_its_own_names_are_a_beds(tmp_path: Path) -> None:
     assert not any(plan.mine(name) for name in ("loom2-node1", "xloom-node1", "loom-node", "loom-node1x", "loom", "loom-other"))
 
 
+def test_a_slow_host_multiplies_the_timeouts(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setenv("OVNLOOM_SLOWNESS", "12")
+    assert make_plan(Cache(tmp_path), "loom", Options()).slowness == 12
+    monkeypatch.setenv("OVNLOOM_SLOWNESS", "yes")
+    with pytest.raises(BadPlan, match=r"OVNLOOM_SLOWNESS=yes: .* whole number"):
+        make_plan(Cache(tmp_path), "loom", Options())
+
+
 @pytest.mark.parametrize("name", ["", "Loom", "a-b", "1a", "a" * 16, "a/b", "../x", "a b"])
 def test_a_name_that_cannot_be_is_refused(tmp_path: Path, name: str) -> None:
     with pytest.raises(BadPlan, match="name"):
