@@ -92,6 +92,8 @@ class TestChained:
         yield
         cluster.kubectl("delete", "-f", "-", stdin=manifests)
         cluster.kubectl("delete", "ciliumnodes", "--all")  # with the blocks that they were given
+        for node in cluster.plan.machines:  # too slow for the one second that Cilium gives its own hook
+            cluster.on(node, "rm", "-f", "/etc/cni/net.d/05-cilium.conflist")
         for node in cluster.plan.nodes:
             cluster.eventually(lambda node=node: configurations(cluster, node) == ["10-kube-ovn.conflist"], "end of Cilium's file")  # type: ignore[misc]
 
