@@ -3,10 +3,9 @@
 from __future__ import annotations
 
 import json
-import re
 from collections.abc import Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from itertools import product as pairs
 from pathlib import Path
 from string import Template
@@ -15,7 +14,7 @@ from ovnloom.sandbox import product
 from ovnloom.sandbox.cluster import in_lan, kubectl, kubectl_argv, kubernetes_environment
 from ovnloom.sandbox.command import CommandFailed, run
 from ovnloom.sandbox.paths import CHECKOUT, HERE, key_of_files
-from ovnloom.sandbox.plan import OUTSIDE, Plan, bracketed, number_of
+from ovnloom.sandbox.plan import OUTSIDE, Plan, bracketed, host_slowness, number_of
 from ovnloom.sandbox.progress import Board
 
 CHART = CHECKOUT / "deploy" / "chart"
@@ -30,7 +29,6 @@ RELEASE = "ovnloom"
 PATIENCE = 180  # seconds
 UNCHECKED = "--disable-openapi-validation"  # Helm takes longer for it than for the rest; tests/packaging/test_install.py has it done
 PORT = 8080
-TIMED_OUT = re.compile("Timeout|timed out|deadline exceeded|handshake timeout|in the time allotted")
 
 
 def chart_key(plan: Plan) -> str:
@@ -98,24 +96,21 @@ def helm(plan: Plan, *values: Path) -> None:
     argv = [str(plan.bin / "helm"), "upgrade", "--install", RELEASE, str(CHART), "-n", NAMESPACE, UNCHECKED, "--force-conflicts"]
     argv += [word for file in (own, *values) for word in ("-f", str(file))]
     home = {f"HELM_{kind}_HOME": str(plan.folder / "helm") for kind in ("CACHE", "CONFIG", "DATA")}
-    patiently(plan, lambda: run(in_lan(plan, *argv), env=kubernetes_environment(plan) | home))
+    patiently(lambda: run(in_lan(plan, *argv), env=kubernetes_environment(plan) | home))
 
 
 def apply_manifests(plan: Plan) -> None:
     """Without validation in the client: the API server's OpenAPI document is its most expensive answer."""
-    patiently(plan, lambda: kubectl(plan, "apply", "--validate=false", "--openapi-patch=false", "-f", "-", stdin=manifests(plan)))
+    patiently(lambda: kubectl(plan, "apply", "--validate=false", "--openapi-patch=false", "-f", "-", stdin=manifests(plan)))
 
 
-def patiently(plan: Plan, apply: Callable[[], object]) -> None:
-    """Applies again while the API server of a slow bed times out. Each attempt leaves it less to do."""
-    for attempts_left in reversed(range(plan.slowness)):
-        try:
+def patiently(apply: Callable[[], object]) -> None:
+    """On a slow host it applies again after a failure: the API server ends a write after 34 s. Each attempt leaves it less to do."""
+    for _ in range(host_slowness() - 1):
+        with suppress(CommandFailed):
             apply()
-        except CommandFailed as error:
-            if not attempts_left or not TIMED_OUT.search(error.output):
-                raise
-        else:
             return
+    apply()
 
 
 def timeout(plan: Plan, seconds: int = PATIENCE) -> str:

@@ -5,7 +5,7 @@ from __future__ import annotations
 import json
 import os
 
-from ovnloom.sandbox.plan import Plan, number_of
+from ovnloom.sandbox.plan import Plan, host_slowness, number_of
 
 PAUSE = "registry.k8s.io/pause:3.10.1"
 GOGC = "400"  # with this, programs in Go use more memory and less processor time
@@ -126,6 +126,7 @@ def apiserver_command(plan: Plan) -> list[str]:
         "--etcd-servers=http://127.0.0.1:2379",
         f"--advertise-address={plan.address(number_of(plan.control_plane))}",
         "--secure-port=6443",
+        f"--request-timeout={host_slowness()}m",
         f"--tls-cert-file={pki}/apiserver.crt",
         f"--tls-private-key-file={pki}/apiserver.key",
         f"--client-ca-file={pki}/ca.crt",
