@@ -1,14 +1,22 @@
-"""For a plugin whose rows depend on where a Vpc's static routes lead. List ``ROUTED_VPCS`` in ``resource_kinds`` to read them."""
+"""For a plugin that routes a Vpc's traffic. To read static routes, list ``ROUTED_VPCS`` in ``resource_kinds``."""
 
 from __future__ import annotations
 
+from collections.abc import Iterator
+
 import msgspec
 
-from ovnloom.core.kube.kinds import Vpc, VpcSpec
+from ovnloom.core.desired.values import Row, RowKey, Value
+from ovnloom.core.kube.kinds import Subnet, Vpc, VpcSpec
 from ovnloom.core.kube.resource import Fields, Kind
+from ovnloom.core.names import localnet_port
+from ovnloom.core.ovn.reserved import reserve_priority
 from ovnloom.core.view import View
 
-__all__ = ["ROUTED_VPCS", "StaticRoute", "static_routes"]
+__all__ = ["ROUTED_VPCS", "StaticRoute", "static_routes", "untracked_at_localnet"]
+
+# Low, and in the tier of NetworkPolicies: the source ranges of load balancers and all policies come first.
+_UNTRACKED, _POLICY_TIER = reserve_priority("ACL", 900, "traffic between a physical network and a router"), 2
 
 
 class StaticRoute(Fields):
@@ -37,3 +45,18 @@ def static_routes(vpc: str, view: View) -> list[StaticRoute]:
     """The static routes of the Vpc *vpc*; none if it does not exist."""
     routed = view.get(ROUTED_VPCS, vpc)
     return routed.spec.static_routes if routed else []
+
+
+def untracked_at_localnet(subnet: Subnet, mac: str) -> Iterator[Row]:
+    """ACLs that exempt frames between the physical network of *subnet* and a router's *mac* from the switch's connection tracking.
+
+    A switch with load balancers tracks and balances what passes its localnet port, so a request would be translated before the router
+    sees it. A Subnet with ``acls`` or ``private`` gets none, because its own ACLs need the tracking.
+    """
+    if subnet.spec.acls or subnet.spec.private:
+        return
+    name = subnet.metadata.name
+    for direction, port, end in (("from-lport", "inport", "dst"), ("to-lport", "outport", "src")):
+        columns: dict[str, Value] = {"direction": direction, "tier": _POLICY_TIER, "priority": _UNTRACKED, "action": "allow-stateless"}
+        match = f'{port} == "{localnet_port(name)}" && eth.{end} == {mac}'
+        yield Row("ACL", {**columns, "match": match}, RowKey("Logical_Switch", name).column("acls"))

@@ -35,6 +35,7 @@ from ovnloom.sdk import (
 )
 from ovnloom.sdk.names import ANNOTATION, CHASSIS, NO_ATTACHMENT, in_ovn, report_key
 from ovnloom.sdk.ovn import derived_mac
+from ovnloom.sdk.routes import untracked_at_localnet
 
 GATEWAY_LABEL = ANNOTATION + "external-gw"  # "true" on the gateway nodes of external ports
 MAX_GATEWAYS = 5  # of a port: the active one, and those that may take its place
@@ -192,6 +193,7 @@ def _rows(external_port: ExternalPort, lease: AddressLease, gateway_nodes: Seque
         "external_ids": {"ls": subnet.metadata.name},
     }
     yield Row("Logical_Switch_Port", peer, RowKey("Logical_Switch", subnet.metadata.name).column("ports"))
+    yield from untracked_at_localnet(subnet, lease.mac)
 
 
 def _mac(external_port: ExternalPort, view: View) -> str:

@@ -149,3 +149,12 @@ def test_a_full_subnet_or_a_taken_address_is_said() -> None:
     assert any(failure.key.name == "late" and "external has no free IPv4 address" in failure.message for failure in cluster.failures)
     cluster.delete(VPCS, "lime")
     assert cluster.rows("Logical_Router_Port")["late-external"]["networks"] == {"10.5.204.2/30"} and not message(cluster, "late")
+
+
+@pytest.mark.parametrize(("spec", "directions"), [({}, ["from-lport", "to-lport"]), ({"private": True}, [])])
+def test_the_external_switch_leaves_the_routers_frames_untracked(cluster: FakeCluster, spec: Manifest, directions: list[str]) -> None:
+    """Its load balancers would translate requests before the router does."""
+    cluster.apply(*physical(**spec), lime())
+    mac = str(cluster.rows("Logical_Router_Port")[PORT]["mac"])
+    acls = [acl for acl in cluster.rows("ACL").values() if acl["action"] == "allow-stateless" and mac in str(acl["match"])]
+    assert sorted(str(acl["direction"]) for acl in acls) == directions
