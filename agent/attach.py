@@ -6,14 +6,14 @@ It waits for the controller's annotations and for ovn-controller's flows. Events
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Awaitable, Callable, Collection, Iterator, Mapping
+from collections.abc import Awaitable, Callable, Collection, Iterable, Iterator, Mapping
 from contextlib import ExitStack, contextmanager, suppress
 from dataclasses import replace
 from functools import partial
 
 import structlog
 
-from ovnloom.agent import gateways, macvlan, neighbours, netns, ovs, result, veth
+from ovnloom.agent import gateways, macvlan, neighbours, netns, ovs, result, source_routes, veth
 from ovnloom.agent.announce import announce
 from ovnloom.agent.attachment import (
     ADDRESSES,
@@ -45,7 +45,7 @@ from ovnloom.agent.request import (
 from ovnloom.agent.undo import Undo
 from ovnloom.agent.uplink.database import BRIDGE_MAPPINGS
 from ovnloom.agent.veth import PodInterface, host_end
-from ovnloom.core.attachments import is_selected
+from ovnloom.core.attachments import interfaces_of, is_selected
 from ovnloom.core.desired.host import BRIDGE, Route
 from ovnloom.core.errors import shown
 from ovnloom.core.kube.cache import Cache
@@ -63,6 +63,7 @@ from ovnloom.core.names import (
     VLAN_ID,
     VXLAN_PORTS,
     in_ovn,
+    machine_of,
 )
 from ovnloom.core.pod_config import ConfiguredInterface, PodConfig
 from ovnloom.core.wait import Signal
@@ -198,7 +199,9 @@ class Attaching:
             if CONFIGURED_BY in attachment.pod.metadata.annotations:
                 pod_interface = await self._attach_configured(request, attachment, namespace, progress, undo)
             else:
+                await _route_first_by_source(request, attachment, namespace)
                 pod_interface = await self._attach(request, attachment, namespace, progress, undo, {})
+                await _route_by_source(request, attachment, namespace, pod_interface.all_routes)
             log.info("pod.attached", pod=f"{request.namespace}/{request.pod}", port=pod_interface.host, addresses=pod_interface.addresses)
             return result.added(pod_interface, request.netns, request.version)
 
@@ -315,6 +318,8 @@ class Attaching:
         await self._ip_objects.wait_for(attachment.port, lambda ip: attachment.confirmed_by(ip, only_addresses=True))
         defaults = [WantedRoute("", gateway) for gateway in attachment.gateways] if attachment.has_default_route(request.interface) else []
         routes = {route.destination: route for route in routes_of([*defaults, *request.routes], request.interface)}
+        await _route_first_by_source(request, attachment, namespace)
+        await _route_by_source(request, attachment, namespace, routes.values())
         if versions := {version(destination) for destination in routes if destination.endswith("/0")}:
             await netns.inside(namespace, lambda: veth.remove_default_routes(versions))
         log.info("pod.addressed", pod=f"{request.namespace}/{request.pod}", interface=request.interface, addresses=attachment.addresses)
@@ -411,6 +416,26 @@ def _open_netns(request: Request) -> Iterator[int]:
         except ValueError as error:
             raise CniError(ENVIRONMENT, f"CNI_NETNS: {error}") from error
         yield namespace
+
+
+def _needs_source_routes(request: Request, attachment: PublishedAttachment) -> bool:
+    """Not a pod with a PodConfig, whose plugin routes for it, nor that of a virtual machine, whose guest does."""
+    meta = attachment.pod.metadata
+    return request.interface != INTERFACE and attachment.has_address and CONFIGURED_BY not in meta.annotations and not machine_of(meta)
+
+
+async def _route_first_by_source(request: Request, attachment: PublishedAttachment, namespace: int) -> None:
+    """Before a further interface gets its routes. Another CNI plugin may have made ``eth0``."""
+    if _needs_source_routes(request, attachment):
+        provider = interfaces_of(attachment.pod).get(INTERFACE)
+        first_gateways = PublishedAttachment(attachment.pod, provider).default_gateways if provider else ()
+        await netns.inside(namespace, lambda: source_routes.add_first(first_gateways))
+
+
+async def _route_by_source(request: Request, attachment: PublishedAttachment, namespace: int, routes: Iterable[Route]) -> None:
+    if _needs_source_routes(request, attachment):
+        add = partial(source_routes.add_further, request.interface, attachment.addresses, attachment.default_gateways, routes)
+        await netns.inside(namespace, add)
 
 
 def _is_requested(pod: Pod, request: Request) -> bool:

@@ -1,6 +1,6 @@
 """Reads and writes links, addresses, routes, rules and sysctls of the kernel, in the network namespace of the calling thread. Blocking.
 
-Only this module, ``veth.py`` and ``macvlan.py`` use pyroute2.
+Only this module, ``veth.py``, ``macvlan.py`` and ``source_routes.py`` use pyroute2.
 """
 
 from __future__ import annotations
@@ -31,6 +31,7 @@ POD_NETWORK_PROTOCOL = 112  # in a pod: marks those of the hook pod_network. The
 NODAD = 0x02
 ETHERNET_MTU = 1500  # where there is no route to tell
 FAMILIES = {4: socket.AF_INET, 6: socket.AF_INET6}
+DEFAULT = {4: "0.0.0.0/0", 6: "::/0"}
 
 _FORWARDING = re.compile(r"net/ipv6/conf/([^/]+)/forwarding")
 _SIOCETHTOOL, _GTXCSUM, _STXCSUM = 0x8946, 0x16, 0x17

@@ -13,11 +13,11 @@ from typing import Any
 from pyroute2 import IPRoute
 from pyroute2.netlink.exceptions import NetlinkError
 
-from ovnloom.agent import kernel
+from ovnloom.agent import kernel, source_routes
+from ovnloom.agent.kernel import DEFAULT
 from ovnloom.core.desired.host import MAIN_TABLE, Route
 
 GROUP = 111  # the device group (ip-link(8)) of the node's ends, so that ours are known although they are on no switch
-_DEFAULT = {4: "0.0.0.0/0", 6: "::/0"}
 
 
 @dataclass(frozen=True, slots=True)
@@ -44,7 +44,7 @@ class PodInterface:
     def all_routes(self) -> tuple[Route, ...]:
         """The default routes through the gateways, and the extra routes: one for each destination."""
         gateways = self.gateways if self.has_default_route else ()
-        defaults = {(to := _DEFAULT[kernel.version(gateway)]): Route(to, self.name, gateway) for gateway in gateways}
+        defaults = {(to := DEFAULT[kernel.version(gateway)]): Route(to, self.name, gateway) for gateway in gateways}
         return tuple((defaults | {route.destination: route for route in self.routes}).values())
 
 
@@ -105,7 +105,7 @@ def remove_default_routes(versions: Container[int]) -> None:
             for route in netlink.get_routes(family=family) if version in versions else ():
                 if not route["dst_len"] and route.get("RTA_TABLE") == MAIN_TABLE and (link := route.get("RTA_OIF")):
                     gateway = {"gateway": router} if (router := route.get("RTA_GATEWAY")) else {}
-                    netlink.route("del", family=family, dst=_DEFAULT[version], oif=link, proto=route["proto"], **gateway)
+                    netlink.route("del", family=family, dst=DEFAULT[version], oif=link, proto=route["proto"], **gateway)
 
 
 def change_gateways(name: str, changed: Mapping[str, str]) -> None:
@@ -114,14 +114,15 @@ def change_gateways(name: str, changed: Mapping[str, str]) -> None:
     """
     with IPRoute() as netlink:
         links = netlink.link_lookup(ifname=name)
+        tables = (MAIN_TABLE, *(source_routes.TABLES + index for index in links))
         for version, family in kernel.FAMILIES.items():
-            for route in netlink.get_routes(family=family, table=MAIN_TABLE):
-                gateway = changed.get(route.get("RTA_GATEWAY"))
-                if gateway is None or route["dst_len"] or route.get("RTA_OIF") not in links:
+            for route in netlink.get_routes(family=family):
+                gateway, table = changed.get(route.get("RTA_GATEWAY")), route.get("RTA_TABLE")
+                if gateway is None or table not in tables or route["dst_len"] or route.get("RTA_OIF") not in links:
                     continue
                 same = {"oif": route.get("RTA_OIF"), "proto": route["proto"], "priority": route.get("RTA_PRIORITY") or 0}
                 with _errors_naming(f"default route by {gateway}"):
-                    netlink.route("replace", family=family, dst=_DEFAULT[version], gateway=gateway, **same)
+                    netlink.route("replace", family=family, dst=DEFAULT[version], gateway=gateway, table=table, **same)
 
 
 def _ignore_redirects_and_advertisements(interface: PodInterface) -> None:
@@ -193,12 +194,13 @@ def _differences(interface: PodInterface, link: Any, netlink: Any, index: int) -
     yield from (f"{interface.name} has lost the address {address}" for address in interface.addresses if address not in held)
     names = {link["index"]: link.get("IFLA_IFNAME") for link in netlink.get_links()}
     routes = [state.route for family in kernel.FAMILIES.values() for state in kernel.routes_of(netlink, family, names, {*names})]
+    routes = [route for route in routes if route.table == MAIN_TABLE]
     held_routes = {(route.destination, route.gateway) for route in routes if route.link == interface.name}
     # of several interfaces that are to have the default route, the last one has it
-    held_by_others = {route.destination for route in routes if route.link != interface.name and route.destination in _DEFAULT.values()}
+    held_by_others = {route.destination for route in routes if route.link != interface.name and route.destination in DEFAULT.values()}
     for version, family in kernel.FAMILIES.items():  # a plugin's route may have taken the place of one
         for message in netlink.get_routes(family=family, table=MAIN_TABLE, proto=kernel.POD_NETWORK_PROTOCOL):
-            held_by_others.add(f"{message.get('RTA_DST')}/{message['dst_len']}" if message["dst_len"] else _DEFAULT[version])
+            held_by_others.add(f"{message.get('RTA_DST')}/{message['dst_len']}" if message["dst_len"] else DEFAULT[version])
     for route in interface.all_routes:
         if (route.destination, route.gateway) not in held_routes and route.destination not in held_by_others:
             yield f"{interface.name} has lost the route to {route.destination}" + (f" via {route.gateway}" if route.gateway else "")

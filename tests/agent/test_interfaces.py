@@ -54,6 +54,12 @@ def default_routes(netns: str) -> list[str]:
     return [route["dev"] for routes in families for route in routes]
 
 
+def way(netns: str, source: str, destination: str) -> str:
+    """The device by which the pod sends, and the gateway if there is one."""
+    [route] = json.loads(inside(netns, "-j", "route", "get", destination, *(["from", source] if source else [])))
+    return f"{route['dev']} {route.get('gateway', '')}".strip()
+
+
 async def three_interfaces(bed: Bed, netns: str, **notes: str) -> dict[str, dict[str, Any]]:
     """What ADD has answered for each."""
     bed.subnet("blue", "10.91.0.0/24,fd00:91::/64", provider=BLUE, mtu=1300)
@@ -113,6 +119,61 @@ async def test_two_interfaces_in_one_network(bed: Bed, netns: str) -> None:
         assert (await bed.add(netns, interface=interface, provider=BLUE)).status == 200
     assert [device(netns, interface)[0] for interface in ("net1", "net2")] == ["0a:00:00:00:91:05", "0a:00:00:00:91:06"]
     assert bed.agent.switch.interfaces[NET2].external_ids["iface-id"] == f"p.d.{BLUE}.net2"
+    for block in ("10.91.0.", "fd00:91::"):
+        assert [way(netns, f"{block}{host}", f"{block}9") for host in (5, 6)] == ["net1", "net2"]
+
+
+@pytest.mark.parametrize("default", ["eth0", "net1"])
+async def test_an_address_answers_by_its_interface_whoever_asks(bed: Bed, netns: str, default: str) -> None:
+    bed.subnet("blue", "10.91.0.0/24,fd00:91::/64", provider=BLUE)
+    bed.subnet("green", "10.92.0.0/24", provider=GREEN)
+    first, blue = (str(default == name).lower() for name in ("eth0", "net1"))
+    bed.pod(further={BLUE: BLUE_ANNOTATIONS | {"default_route": blue}, GREEN: GREEN_ANNOTATIONS}, default_route=first)
+    await bed.add(netns)
+    assert "proto 111" not in inside(netns, "rule"), "one interface needs no rules"
+    for interface, provider in (("net1", BLUE), ("net2", GREEN)):
+        assert (await bed.add(netns, interface=interface, provider=provider)).status == 200
+    v4 = {"10.16.0.": "eth0 10.16.0.1", "10.91.0.": "net1 10.91.0.1", "10.92.0.": "net2 10.92.0.254"}
+    v6 = {"fd00:10:16::": "eth0 fd00:10:16::1", "fd00:91::": "net1 fd00:91::1"}
+    for gateways, outside in ((v4, "198.51.100."), (v6, "2001:db8::")):
+        for own, by_gateway in gateways.items():
+            for asker in (*gateways, outside):
+                assert way(netns, f"{own}5", f"{asker}9") == (by_gateway.split()[0] if asker == own else by_gateway), (own, asker)
+        assert way(netns, "", f"{outside}9").startswith(default), "its own connections"
+
+
+async def test_routes_that_the_pod_adds_keep_their_effect(bed: Bed, netns: str) -> None:
+    await three_interfaces(bed, netns)
+    inside(netns, "link", "add", "tunnel", "up", "type", "veth", "peer", "far")
+    inside(netns, "link", "set", "far", "up")
+    inside(netns, "route", "add", "203.0.113.0/24", "dev", "tunnel")
+    for source, gateway, name in (("10.16.0.5", "10.16.0.9", "eth0"), ("10.91.0.5", "10.91.0.9", "net1")):
+        inside(netns, "route", "replace", "default", "via", gateway)
+        assert way(netns, source, "198.51.100.9") == f"{name} {gateway}"
+        assert way(netns, source, "203.0.113.9") == "tunnel"
+
+
+async def test_answers_follow_a_new_gateway_and_a_new_address(bed: Bed, netns: str) -> None:
+    await three_interfaces(bed, netns)
+    bed.pod(further={BLUE: BLUE_ANNOTATIONS | {"gateway": "10.91.0.2,fd00:91::2"}, GREEN: GREEN_ANNOTATIONS})
+    await eventually(lambda: way(netns, "fd00:91::5", "2001:db8::9") == "net1 fd00:91::2", "the new gateway")
+    assert way(netns, "10.91.0.5", "198.51.100.9") == "net1 10.91.0.2"
+    await bed.call("del", netns, interface="net1", provider=BLUE)
+    bed.pod(further={BLUE: BLUE_ANNOTATIONS | {"ip_address": "10.91.0.6,fd00:91::6"}, GREEN: GREEN_ANNOTATIONS})
+    assert (await bed.add(netns, interface="net1", provider=BLUE)).status == 200
+    assert way(netns, "10.91.0.6", "10.92.0.9") == "net1 10.91.0.1"
+    assert "10.91.0.5" not in inside(netns, "rule") and "fd00:91::5" not in inside(netns, "-6", "rule")
+
+
+async def test_the_interface_of_another_plugin_answers_by_itself(bed: Bed, netns: str) -> None:
+    """Such a plugin makes the device, asks for addresses, and then sets them."""
+    bed.pod(further={MAC: ADDRESS_ALONE})
+    await bed.add(netns)
+    inside(netns, "link", "add", "net1", "link", "eth0", "type", "macvlan")
+    assert (await bed.call("add", netns, interface="net1", **MACVLAN)).status == 200
+    inside(netns, "address", "add", "172.20.0.5/24", "dev", "net1")
+    assert way(netns, "172.20.0.5", "198.51.100.9") == "net1 172.20.0.1"
+    assert way(netns, "10.16.0.5", "172.20.0.9") == "eth0 10.16.0.1"
 
 
 async def test_the_way_out_is_where_the_annotation_says(bed: Bed, netns: str) -> None:
