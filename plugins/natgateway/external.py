@@ -8,7 +8,7 @@ from typing import Any, NamedTuple
 import msgspec
 
 from ovnloom.sdk import NETWORK_ATTACHMENT_DEFINITIONS, Invalid, NotYet, Subnet, View, shown
-from ovnloom.sdk.names import NIC, in_ovn
+from ovnloom.sdk.names import DEFAULT_PROVIDER, NIC, in_ovn
 
 _NIC_NAME = re.compile(r"[A-Za-z0-9][-A-Za-z0-9_.]{0,14}")
 _PLAIN_KEYS = {"cniVersion", "name", "type", "master", "mode", "ipam"}
@@ -42,6 +42,12 @@ def link_to(subnet: Subnet, view: View) -> ExternalLink:
         raise Invalid(NotYet(f"nothing says which device of the nodes is in Subnet {name}; {fix}"))
     master = _master_of_plain_macvlan(definition.spec.config)
     return ExternalLink(master) if master else ExternalLink(definition=f"{namespace}/{definition_name}")
+
+
+def definition_of(provider: str) -> str:
+    """The NetworkAttachmentDefinition of a *provider* in OVN, as ``NAMESPACE/NAME``; empty for the default network."""
+    name, _, namespace = provider.removesuffix(f".{DEFAULT_PROVIDER}").rpartition(".")
+    return f"{namespace}/{name}" if name else ""
 
 
 def _master_of_plain_macvlan(config: str) -> str:

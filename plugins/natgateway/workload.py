@@ -14,6 +14,7 @@ from typing import Any
 import msgspec
 
 from ovnloom.plugins.natgateway import bgp
+from ovnloom.plugins.natgateway.external import definition_of
 from ovnloom.plugins.natgateway.gateways import Gateway
 from ovnloom.plugins.natgateway.model import EXTERNAL, GATEWAY_OF_POD, GATEWAYS, Toleration, addresses_in
 from ovnloom.plugins.natgateway.settings import NatGatewayConfig
@@ -21,6 +22,8 @@ from ovnloom.sdk import STATEFULSETS, Key, Kind, ManagedObject, StatefulSet, Vie
 from ovnloom.sdk.names import (
     ANNOTATION,
     CONFIGURED_BY,
+    DEFAULT_NETWORK,
+    DEFAULT_PROVIDER,
     IP_ADDRESS,
     LOGICAL_SWITCH,
     MOUNTED_CONFIG,
@@ -28,6 +31,7 @@ from ovnloom.sdk.names import (
     NETWORKS,
     OWNER_UID,
     WRITTEN_KEYS,
+    annotation_for,
 )
 from ovnloom.sdk.workloads import DEPLOYMENTS, TEMPLATE_HASH, Workload, container_security, owner_reference, unprivileged_pod
 
@@ -86,10 +90,13 @@ def workload(gateway: Gateway, settings: NatGatewayConfig, view: View) -> Manage
 
 
 def _annotations(gateway: Gateway) -> dict[str, str]:
-    spec, speaker = gateway.spec, gateway.spec.bgp_speaker
-    annotations = {**spec.annotations, CONFIGURED_BY: PLUGIN, GATEWAY_OF_POD: gateway.name, LOGICAL_SWITCH: spec.subnet}
+    spec, speaker, provider = gateway.spec, gateway.spec.bgp_speaker, gateway.lan.spec.provider or DEFAULT_PROVIDER
+    annotations = {**spec.annotations, CONFIGURED_BY: PLUGIN, GATEWAY_OF_POD: gateway.name}
+    annotations[annotation_for(provider, LOGICAL_SWITCH)] = spec.subnet
+    if lan := definition_of(provider):  # Multus puts eth0 there, also beside another CNI plugin: the Pod needs nothing of the cluster
+        annotations[DEFAULT_NETWORK] = lan
     if spec.lan_ip and not spec.replicated:
-        annotations[IP_ADDRESS] = ",".join(addresses_in(spec.lan_ip))
+        annotations[annotation_for(provider, IP_ADDRESS)] = ",".join(addresses_in(spec.lan_ip))
     if definition := gateway.applied.external_link.definition:
         annotations[NETWORKS] = ",".join(filter(None, (f"{definition}@{EXTERNAL}", spec.annotations.get(NETWORKS))))
     if speaker.enabled:
