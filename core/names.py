@@ -153,7 +153,8 @@ def in_ovn(provider: str) -> bool:
 
 def report_key(network: str, about: str) -> str:
     """What a node's agent writes on its Node about a ProviderNetwork, with Kube-OVN's names: the labels ``ready``, ``interface``, ``mtu``,
-    ``exclude`` and ``vlan_interfaces``, and the annotations ``err_mesg`` (why the node is not in the network) and ``warning``.
+    ``exclude`` and ``vlan_interfaces``, and the annotations ``err_mesg`` (why the node is not in the network), ``warning`` and
+    ``no_carrier``.
 
     People may write the annotations ``exclude`` and ``interface``, an older way to say what is in ``spec`` of the network.
     """

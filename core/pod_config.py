@@ -99,6 +99,7 @@ class PodConfigStatus(Fields):
     applied: Annotated[dict[str, str], Field("A digest of each entry that is in effect in the pod.")] = {}
     error: Annotated[str, Field("Why the pod is not as the entries say.")] = ""
     refused: Annotated[dict[str, str], Field("Why an entry is not in effect, while the others are.")] = {}
+    no_carrier: Annotated[tuple[str, ...], Field("Further interfaces of the pod whose link is dead.")] = ()
 
 
 class PodConfig(Object):
@@ -139,6 +140,7 @@ POD_CONFIGS = Kind(
     namespaced=False,
     optional=True,
     render_if=lambda config: False,
+    indexes={"no carrier": lambda config: [config.status.pod_uid] if config.status.no_carrier else []},
     crd=Crd(
         columns={"Plugin": ".spec.plugin", "Node": ".spec.nodeName", "Error": ".status.error"},
         verbs=("create", "patch", "delete"),
@@ -245,7 +247,9 @@ def status_patch(config: PodConfig, report: PodConfigStatus) -> dict[str, object
     if config.status == report:
         return {}
     applied, refused = _map_patch(config.status.applied, report.applied), _map_patch(config.status.refused, report.refused)
-    return {"podUid": report.pod_uid, "applied": applied, "error": report.error, **({"refused": refused} if refused else {})}
+    patch: dict[str, object] = {"podUid": report.pod_uid, "applied": applied, "error": report.error}
+    patch |= {"refused": refused} if refused else {}
+    return patch | ({"noCarrier": list(report.no_carrier) or None} if report.no_carrier != config.status.no_carrier else {})
 
 
 def _map_patch(before: Mapping[str, str], after: Mapping[str, str]) -> dict[str, str | None]:

@@ -281,7 +281,7 @@ class FakeCluster(DryRun):
         config, refused = self._required_config(pod, namespace), dict(refused or {})
         before = config.status.applied if config.status.pod_uid == config.spec.pod_uid else {}
         applied = before if error else digests({name: text for name, text in config.spec.entries.items() if name not in refused})
-        status = status_patch(config, PodConfigStatus(config.spec.pod_uid, applied, error, refused))
+        status = status_patch(config, PodConfigStatus(config.spec.pod_uid, applied, error, refused, config.status.no_carrier))
         metadata = {"name": config.metadata.name}
         self.apply({"apiVersion": POD_CONFIGS.api_version, "kind": POD_CONFIGS.kind, "metadata": metadata, "status": status})
 

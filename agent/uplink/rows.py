@@ -63,6 +63,10 @@ def set_trunks(nic: str, trunks: Iterable[int]) -> list[ovs.Operation]:
     return [{"op": "update", "table": "Port", "where": [["name", "==", nic]], "row": {"trunks": _integer_set(trunks)}}, ovs.next_cfg()]
 
 
+def set_mtu(internal_port: str, mtu: int) -> ovs.Operation:
+    return {"op": "update", "table": "Interface", "where": [["name", "==", internal_port]], "row": {"mtu_request": mtu}}
+
+
 def map_network(external_ids: Mapping[str, str], network: str, bridge: str) -> list[ovs.Operation]:
     """Maps *network* to *bridge* for ovn-controller. Other networks stay."""
     values = {BRIDGE_MAPPINGS: bridge, MAC_MAPPINGS: derived_mac(external_ids, network)}

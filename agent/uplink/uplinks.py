@@ -18,6 +18,7 @@ import structlog
 from ovnloom.agent import netns, ovs
 from ovnloom.agent.ovs import Switch, SwitchError
 from ovnloom.agent.uplink import configuration, database, device, give_back, lease, networkd, refusal, rows, vlan, vswitchd
+from ovnloom.agent.uplink.carrier import Carriers
 from ovnloom.agent.uplink.note import TakeoverNote, TakeoverNotes
 from ovnloom.agent.uplink.refusal import Refused
 from ovnloom.agent.uplink.rtnetlink import Device, Netlink
@@ -55,6 +56,7 @@ class Uplinks:
         self._wanted: Mapping[str, Uplink] | None = None
         self._taken: dict[str, TakeoverNote] = {}  # the NICs that are taken over, by network
         self._dirty = asyncio.Event()
+        self._carriers = Carriers(self._dirty.set)  # by network
         self._switch_state: object = None
         self._retries: dict[str, _Retry] = {}  # by network
         self._unreturned: dict[str, float] = {}  # by network: the loop's time at which an incomplete give-back is repeated
@@ -150,6 +152,7 @@ class Uplinks:
         for network in self.reports.keys() - wanted.keys() - self._taken.keys() if wanted_is_known else ():
             await netns.in_thread(partial(vlan.remove_created, self.reports.pop(network).nic))
             self._retries.pop(network, None)
+            self._carriers.forget(network)
             self.changes.changed()
 
     def _start_tasks(self, note: TakeoverNote) -> None:
@@ -215,6 +218,9 @@ class Uplinks:
         if (upgraded := _upgraded_note(note)) != note:
             note = self._taken[note.network] = upgraded
             self._notes.write(note)
+        link = await netns.in_thread(lambda: give_back.nic_of(_devices(), note))
+        if link and link.mtu != note.mtu:
+            note = await self._follow_mtu(note, link.mtu)
         if configuration.still_to_move(nic, bridge).has_addresses_or_routes:
             await self._takeover.move(note)
             _, bridge = await netns.in_thread(lambda: _read_nic_and_bridge(note))
@@ -233,7 +239,17 @@ class Uplinks:
             vlan_ids = trunks(uplink, note)
             trunk_update = rows.set_trunks(note.port_name, vlan_ids) if port and port.trunks != vlan_ids else []
             await self._switch.commit([*trunk_update, *rows.map_network(self._switch.external_ids, note.network, note.bridge)])
-            self._report(note.network, self._ready_report(note))
+            no_carrier = self._carriers.is_lost(note.network, has_carrier=link is not None and link.carrier)
+            self._report(note.network, self._ready_report(note, no_carrier=no_carrier))
+
+    async def _follow_mtu(self, note: TakeoverNote, mtu: int) -> TakeoverNote:
+        """Gives the bridge the NIC's new *mtu*. A VLAN port keeps its own as far as the NIC carries that."""
+        log.info("uplink.mtu", nic=note.nic, mtu=mtu)
+        vlan_ports = [rows.set_mtu(vlan_note.bridge, min(vlan_note.mtu, mtu)) for vlan_note in note.vlan_notes]
+        await self._switch.commit([rows.set_mtu(note.bridge, mtu), *vlan_ports, ovs.next_cfg()])
+        note = self._taken[note.network] = replace(note, mtu=mtu)
+        self._notes.write(note)
+        return note
 
     async def _try_to_take(self, uplink: Uplink) -> None:
         devices = await netns.in_thread(_devices)
@@ -253,6 +269,7 @@ class Uplinks:
             if give_back.is_ending(self._folder):
                 raise vswitchd.SwitchAway("the Pod ovs-ovn of this node is ending")
             note = self._taken[uplink.network] = await self._takeover.take(uplink, nic)
+            self._dirty.set()  # the next pass looks at its carrier
             return self._report(uplink.network, self._ready_report(note))
         except Unreachable as reason:
             error, pause = str(reason), RETRY_AFTER_OUTAGE
@@ -269,13 +286,17 @@ class Uplinks:
 
     def _report(self, network: str, report: UplinkReport) -> None:
         if self.reports.get(network) != report:
-            log.info("uplink.state", network=network, nic=report.nic, error=report.error or None, warning=report.warning or None)
+            problems = {"error": report.error or None, "warning": report.warning or None, "no_carrier": report.no_carrier or None}
+            log.info("uplink.state", network=network, nic=report.nic, **problems)
             self.reports[network] = report
             self.changes.changed()
 
-    def _ready_report(self, note: TakeoverNote) -> UplinkReport:
+    def _ready_report(self, note: TakeoverNote, *, no_carrier: bool = False) -> UplinkReport:
         warnings = [*note.warnings, *(text for (network, _), text in self._lease_warnings.items() if text and network == note.network)]
-        return UplinkReport(note.nic, note.mtu, vlan_devices=frozenset(one.nic for one in note.vlan_notes), warning="; ".join(warnings))
+        report = UplinkReport(note.nic, note.mtu, vlan_devices=frozenset(one.nic for one in note.vlan_notes), warning="; ".join(warnings))
+        if not no_carrier:
+            return report
+        return replace(report, no_carrier=True, lost_default_route=any(one.configuration.gateways for one in (note, *note.vlan_notes)))
 
 
 def _upgraded_note(note: TakeoverNote) -> TakeoverNote:

@@ -108,6 +108,8 @@ def creation(noted: Message, nic: Device, index: int) -> Request:
     data = b"".join(attribute(*option) for option in options.items())
     link = Message(noted.header[:4] + u32(index) + noted.header[8:], noted.attributes)
     link = link.with_attribute(IFLA_LINKINFO, attribute(KIND, link_info[KIND]) + attribute(DATA, data))
+    if number(link.get(IFLA_MTU)) > nic.mtu:  # the NIC's was lowered meanwhile
+        link = link.without(IFLA_MTU)
     return Request(NEW_LINK, link.with_attribute(IFLA_LINK, u32(nic.index)), CREATE)
 
 

@@ -39,6 +39,7 @@ class UplinkReport:
     """The state of an ``Uplink`` on this node. *error* says why the node is not in the network. *mtu* is that of the NIC.
 
     *vlan_devices* are the VLAN interfaces that became ports of the bridge. *warning* says what the takeover could not keep, and the fix.
+    *no_carrier*: the NIC's link is dead. *lost_default_route*: it is, and a default route of the node uses it.
     """
 
     nic: str
@@ -46,3 +47,5 @@ class UplinkReport:
     error: str = ""
     vlan_devices: frozenset[str] = frozenset()
     warning: str = ""
+    no_carrier: bool = False
+    lost_default_route: bool = False

@@ -115,7 +115,7 @@ def _template(setup: Setup, image: str, annotations: Mapping[str, str]) -> dict[
     spec, labels = setup.spec, setup.gateway.labels
     # replicas of different versions may share a node, or a rollout would need a spare one
     apart = {"labelSelector": {"matchLabels": labels}, "matchLabelKeys": ["pod-template-hash"], "topologyKey": "kubernetes.io/hostname"}
-    must_be_apart, terms = spec.pod_anti_affinity == "Required", list(_node_terms(spec))
+    must_be_apart, terms = spec.pod_anti_affinity == "Required", _node_terms(spec, dict(setup.link.node_labels))
     config = {"path": "frr.conf", "fieldRef": {"fieldPath": f"metadata.annotations['{FRR_CONFIG}']"}}
     frr_volumes = [{"name": "config", "downwardAPI": {"items": [config]}}, {"name": "state", "emptyDir": {"sizeLimit": "16Mi"}}]
     pod = {
@@ -136,14 +136,19 @@ def _template(setup: Setup, image: str, annotations: Mapping[str, str]) -> dict[
     return {"metadata": {"labels": labels, "annotations": annotations}, "spec": pod}
 
 
-def _node_terms(spec: GatewaySpec) -> Iterator[Mapping[str, object]]:
+def _node_terms(spec: GatewaySpec, required_labels: Mapping[str, str]) -> list[dict[str, list[object]]]:
     terms = []
     for selector in spec.node_selector:
-        by_label = [{"key": key, "operator": "In", "values": [value]} for key, value in sorted(selector.match_labels.items())]
         expressions, fields = (list(msgspec.to_builtins(listed)) for listed in (selector.match_expressions, selector.match_fields))
-        terms.append({"matchExpressions": by_label + expressions, "matchFields": fields})
-    if all(any(term.values()) for term in terms):  # an empty selector matches every node, an empty term none
-        yield from terms
+        terms.append({"matchExpressions": _expressions(selector.match_labels) + expressions, "matchFields": fields})
+    required = _expressions(required_labels)
+    if terms and all(any(term.values()) for term in terms):  # an empty selector matches every node, an empty term none
+        return [{**term, "matchExpressions": term["matchExpressions"] + required} for term in terms]
+    return [{"matchExpressions": required}] if required else []
+
+
+def _expressions(labels: Mapping[str, str]) -> list[object]:
+    return [{"key": key, "operator": "In", "values": [value]} for key, value in sorted(labels.items())]
 
 
 def _container(setup: Setup, image: str) -> Mapping[str, object]:

@@ -10,18 +10,23 @@ from ovnloom.plugins.egressgateway.decision import Setup
 from ovnloom.plugins.egressgateway.model import GATEWAY_LABEL, GATEWAY_PODS, MAX_REPLICAS, PLUGIN
 from ovnloom.sdk import CONDITIONED_NODES, AddressLease, ClusterConfig, Pod, View, older_first, tenants
 from ovnloom.sdk.names import CONFIGURED_BY, EXTERNAL_SUBNET, VNI
+from ovnloom.sdk.uplinks import why_pod_is_cut_off
 
 MAX_PODS = 3 * MAX_REPLICAS  # with room for rollouts. Whoever may create Pods in the Namespace can make any number with the labels
 
 
 class Replica(NamedTuple):
-    """A Pod with both its addresses. *why_not_running* says why it cannot forward; *sessions* is empty where BFD does not watch it."""
+    """A Pod with both its addresses. *why_not_running* says why it cannot forward; *sessions* is empty where BFD does not watch it.
+
+    *why_cut_off* says why it does not reach the external network.
+    """
 
     pod: Pod
     internal: AddressLease
     external: AddressLease
     why_not_running: str
     sessions: Sequence[bfd.Session] = ()
+    why_cut_off: str = ""
 
     @property
     def session(self) -> bfd.Session | None:
@@ -39,6 +44,8 @@ class Replica(NamedTuple):
     @property
     def problem(self) -> str:
         """Why it should get no traffic, as the end of a message; empty: it should."""
+        if self.why_cut_off and not self.why_not_running:
+            return f"is cut off from the external network: {self.why_cut_off}"
         if self.why_not_running or self.session is None or self.session.is_up:
             return self.why_not_running
         return f"does not answer BFD from node {self.session.node}"
@@ -73,7 +80,8 @@ def replicas_of(setup: Setup, view: View, cluster: ClusterConfig) -> list[Replic
         leases = {lease.subnet: lease for lease in view.leases(pod)}
         internal, external = leases.get(setup.internal.metadata.name), leases.get(setup.external.metadata.name)
         if internal and external and not pod.metadata.deletion_timestamp:
-            replicas.append(Replica(pod, internal, external, _why_not_running(pod, view, cluster)))
+            why_cut_off = why_pod_is_cut_off(pod, setup.external, view)
+            replicas.append(Replica(pod, internal, external, _why_not_running(pod, view, cluster), why_cut_off=why_cut_off))
     if not setup.spec.bfd.enabled:
         return replicas
     monitors = bfd.monitors(setup, {replica.node for replica in replicas}, view)
@@ -86,8 +94,13 @@ def replicas_of(setup: Setup, view: View, cluster: ClusterConfig) -> list[Replic
 
 
 def active_replicas(replicas: Sequence[Replica]) -> list[Replica]:
-    """The replicas that get traffic. If none answers BFD, the fault may be with the monitor, so all that run get it."""
-    return [replica for replica in replicas if not replica.problem] or [replica for replica in replicas if not replica.why_not_running]
+    """The replicas that get traffic. If none answers BFD, the fault may be with the monitor, so all that run get it.
+
+    If all are cut off they keep it, too: it must not leave the Vpc by another way, with another address.
+    """
+    running = [replica for replica in replicas if not replica.why_not_running]
+    connected = [replica for replica in running if not replica.why_cut_off]
+    return [replica for replica in connected if not replica.problem] or connected or running
 
 
 def _why_not_running(pod: Pod, view: View, cluster: ClusterConfig) -> str:

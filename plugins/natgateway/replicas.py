@@ -9,17 +9,19 @@ from ovnloom.plugins.natgateway.gateways import Gateway
 from ovnloom.plugins.natgateway.model import GATEWAY_OF_POD
 from ovnloom.sdk import CONDITIONED_NODES, PODS, AddressLease, Pod, View, older_first
 from ovnloom.sdk.names import ACTIVE_POD, CHASSIS
+from ovnloom.sdk.uplinks import why_pod_is_cut_off
 
 INDEX = "nat gateway"
 
 
 class Replica(NamedTuple):
-    """*lease* has its addresses in the Vpc."""
+    """*lease* has its addresses in the Vpc. *why_cut_off* says why it does not reach the external network."""
 
     pod: Pod
     lease: AddressLease | None
     chassis: str
     node_ready: bool
+    why_cut_off: str = ""
 
     @property
     def name(self) -> str:
@@ -27,6 +29,10 @@ class Replica(NamedTuple):
 
     @property
     def can_serve(self) -> bool:
+        return self.runs and not self.why_cut_off
+
+    @property
+    def runs(self) -> bool:
         """A Pod runs only after its node has applied its rules. They work even while its container restarts."""
         return (
             self.pod.status.phase == "Running" and self.lease is not None and self.node_ready and not self.pod.metadata.deletion_timestamp
@@ -51,13 +57,19 @@ def replicas_of(gateway: Gateway, view: View) -> Sequence[Replica]:
         if pod.spec.node_name and not pod.finished and pod.metadata.labels.get("app") == gateway.applied.workload_name:
             node = view.get(CONDITIONED_NODES, pod.spec.node_name)
             chassis = node.metadata.annotations.get(CHASSIS, "") if node else ""
-            replicas.append(Replica(pod, view.address_of(pod), chassis, node is not None and node.ready))
+            why_cut_off = why_pod_is_cut_off(pod, gateway.external, view)
+            replicas.append(Replica(pod, view.address_of(pod), chassis, node is not None and node.ready, why_cut_off))
     current = gateway.obj.metadata.annotations.get(ACTIVE_POD)
     reached = view.hosting_chassis(monitor_name(gateway.name)) if len(replicas) > 1 else ""
 
     def rank(replica: Replica) -> tuple[object, ...]:
         leaving = bool(replica.pod.metadata.deletion_timestamp) or not replica.node_ready
         chosen_by_ovn = bool(reached) and replica.chassis == reached
-        return not replica.can_serve, leaving, not chosen_by_ovn, replica.name != current, older_first(replica.pod)
+        return not replica.can_serve, not replica.runs, leaving, not chosen_by_ovn, replica.name != current, older_first(replica.pod)
 
     return sorted(replicas, key=rank)
+
+
+def holder_of_addresses(replicas: Sequence[Replica]) -> Replica | None:
+    """The replica that has the EIPs: the first. Of several that are all cut off none has them, because its announcement would be lost."""
+    return None if not replicas or (len(replicas) > 1 and replicas[0].why_cut_off) else replicas[0]

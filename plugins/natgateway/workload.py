@@ -33,6 +33,7 @@ from ovnloom.sdk.names import (
     WRITTEN_KEYS,
     annotation_for,
 )
+from ovnloom.sdk.uplinks import member_labels
 from ovnloom.sdk.workloads import DEPLOYMENTS, TEMPLATE_HASH, Workload, container_security, owner_reference, unprivileged_pod
 
 PLUGIN = "natgateway"
@@ -65,7 +66,8 @@ def foreign_kind(gateway: Gateway, view: View) -> Kind[Any] | None:
 def workload(gateway: Gateway, settings: NatGatewayConfig, view: View) -> ManagedObject:
     kind, name, namespace, owner = kind_for(gateway), gateway.applied.workload_name, gateway.spec.namespace, gateway.obj.metadata
     labels = {"app": name, LABEL: "true"}
-    annotations, pod = _annotations(gateway), _pod(gateway, settings, labels)
+    node_labels = member_labels(gateway.lan, view) | member_labels(gateway.external, view)
+    annotations, pod = _annotations(gateway), _pod(gateway, settings, labels, node_labels)
     interface = gateway.spec.external_subnet, gateway.applied.external_link, gateway.spec.no_default_eip  # only a new Pod gets another
     content = json.dumps([annotations, pod, interface], sort_keys=True)
     annotations[TEMPLATE_HASH] = sha256(content.encode()).hexdigest()[:12]
@@ -104,7 +106,7 @@ def _annotations(gateway: Gateway) -> dict[str, str]:
     return annotations
 
 
-def _pod(gateway: Gateway, settings: NatGatewayConfig, labels: Mapping[str, str]) -> dict[str, object]:
+def _pod(gateway: Gateway, settings: NatGatewayConfig, labels: Mapping[str, str], node_labels: Mapping[str, str]) -> dict[str, object]:
     spec, affinity = gateway.spec, dict(gateway.spec.affinity)
     # Also for one replica: if it has to wait for former ones to end, the scheduler tries again at once only with a term of its own.
     apart, required = dict(affinity.get("podAntiAffinity") or {}), "requiredDuringSchedulingIgnoredDuringExecution"
@@ -123,7 +125,7 @@ def _pod(gateway: Gateway, settings: NatGatewayConfig, labels: Mapping[str, str]
         "dnsPolicy": "Default",
         # With 0 the API server deletes the Pod without waiting for its kubelet, so a StatefulSet replaces it if its node is dead.
         "terminationGracePeriodSeconds": 2 if spec.replicated else 0,
-        "nodeSelector": {"kubernetes.io/os": "linux", **gateway.applied.node_selector},
+        "nodeSelector": {"kubernetes.io/os": "linux", **node_labels, **gateway.applied.node_selector},
         "tolerations": msgspec.to_builtins([*spec.tolerations, *eviction]),
         "affinity": affinity,
         "imagePullSecrets": [{"name": name} for name in settings.image_pull_secrets],

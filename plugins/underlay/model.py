@@ -84,13 +84,28 @@ class ProviderNetwork(Object):
 
 
 class NodeReport(NamedTuple):
-    """The state that a node's agent reports for a network. *mtu* is that of its NIC; 0 if unknown."""
+    """The state that a node's agent reports for a network. *mtu* is that of its NIC; 0 if unknown.
+
+    *ready*: the node has the bridge, even with *no_carrier* on its NIC.
+    """
 
     ready: bool
     interface: str
     mtu: int
     error: str
     warning: str = ""
+    no_carrier: bool = False
+
+    @property
+    def is_connected(self) -> bool:
+        return self.ready and not self.no_carrier
+
+    @property
+    def carrier_problem(self) -> str:
+        """A message with the fix if the node has the bridge and its link is dead; otherwise empty."""
+        if not (self.ready and self.no_carrier):
+            return ""
+        return f"{self.interface or 'its NIC'} has no carrier; check that it is up, its cable, and the port of the switch"
 
 
 def report_of(node: Node, network: str) -> NodeReport:
@@ -102,6 +117,7 @@ def report_of(node: Node, network: str) -> NodeReport:
         int(mtu) if mtu.isdecimal() and len(mtu) < 6 else 0,
         node.metadata.annotations.get(report_key(network, "err_mesg"), ""),
         node.metadata.annotations.get(report_key(network, "warning"), ""),
+        report_key(network, "no_carrier") in node.metadata.annotations,
     )
 
 

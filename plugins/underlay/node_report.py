@@ -9,11 +9,12 @@ from ovnloom.plugins.underlay.model import PROVIDER_NETWORKS, ProviderNetwork
 from ovnloom.sdk import NODES, Node, View
 from ovnloom.sdk.names import report_key
 from ovnloom.sdk.node import NodeContext, UplinkReport
+from ovnloom.sdk.uplinks import DEFAULT_ROUTE
 
 Patch: TypeAlias = Mapping[str, str | None]  # of labels or annotations; ``None`` removes the key
 
 LABEL_SUFFIXES = ("ready", "interface", "mtu", "exclude", "vlan_interfaces")
-ERROR_SUFFIX, WARNING_SUFFIX = "err_mesg", "warning"
+ANNOTATION_SUFFIXES = ("err_mesg", "warning", "no_carrier")
 MAX_ERROR_LENGTH = 1000  # characters
 
 
@@ -43,14 +44,12 @@ def changes(node: Node, networks: Iterable[ProviderNetwork], uplinks: Mapping[st
             labels[report_key(name, "exclude")] = "true"
         elif uplink := uplinks.get(name):
             labels |= {report_key(name, suffix): value for suffix, value in _labels(uplink).items()}
-            for suffix, text in ((ERROR_SUFFIX, uplink.error), (WARNING_SUFFIX, uplink.warning)):
-                if text:
-                    annotations[report_key(name, suffix)] = text[:MAX_ERROR_LENGTH]
+            annotations |= {report_key(name, suffix): text[:MAX_ERROR_LENGTH] for suffix, text in _annotations(uplink).items() if text}
         else:
             pending_networks.add(name)
     patch = NodePatch(
         _patch(node.metadata.labels, labels, LABEL_SUFFIXES, pending_networks),
-        _patch(node.metadata.annotations, annotations, (ERROR_SUFFIX, WARNING_SUFFIX), pending_networks),
+        _patch(node.metadata.annotations, annotations, ANNOTATION_SUFFIXES, pending_networks),
     )
     return patch if any(patch) else None
 
@@ -59,6 +58,12 @@ def _labels(uplink: UplinkReport) -> Mapping[str, str]:
     if uplink.error:
         return {}
     return {"ready": "true", "interface": uplink.nic, "mtu": str(uplink.mtu)} | ({"vlan_interfaces": "true"} if uplink.vlan_devices else {})
+
+
+def _annotations(uplink: UplinkReport) -> Mapping[str, str]:
+    """A dead link leaves the label ``ready``: the node has its bridge, and Pods that select the label stay."""
+    no_carrier = DEFAULT_ROUTE if uplink.lost_default_route else "true" if uplink.no_carrier else ""
+    return {"err_mesg": uplink.error, "warning": uplink.warning, "no_carrier": no_carrier}
 
 
 def _patch(current: Mapping[str, str], wanted: Mapping[str, str], suffixes: Iterable[str], pending_networks: Iterable[str]) -> Patch:

@@ -6,7 +6,7 @@ and ProviderNetwork are generated from it. They are deleted with the ConfigMap, 
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from typing import NamedTuple
 
 from ovnloom.plugins.vpc.model import CONFIG_MAPS, PROVIDER_NETWORKS, VLANS, ConfigMap, Vpc
@@ -18,20 +18,26 @@ TYPES = ("", "centralized", "distributed")
 
 
 class GatewayConfig(NamedTuple):
-    """The parsed ConfigMap. *nodes* are gateways in addition to those with the label. *address* and *mac* are those of the router's port;
-    empty means any. *gateway_cidr* is the external gateway, with its prefix length.
+    """The parsed ConfigMap. *nodes* are gateways in addition to those with the label. *addresses* and *mac* are those of the router's port;
+    empty means any. *gateway_cidrs* are the external gateways with their prefix lengths. Both have one entry for each family, IPv4 first.
     """
 
     nodes: tuple[str, ...]
     nic: str
-    address: str
+    addresses: tuple[str, ...]
     mac: str
-    gateway_cidr: str
+    gateway_cidrs: tuple[str, ...]
+
+    @property
+    def blocks(self) -> list[net.Network]:
+        """The external networks in which the router has an address."""
+        families = {net.address(address).version for address in self.addresses}
+        return [block for block in map(net.network, self.gateway_cidrs) if block.version in families]
 
     @property
     def describes_network(self) -> bool:
         """Whether it has enough to generate the external Subnet."""
-        return bool(self.nic and self.address and self.gateway_cidr)
+        return bool(self.nic and self.blocks)
 
 
 def config_of(vpc: Vpc, cluster: ClusterConfig, view: View) -> GatewayConfig | None:
@@ -42,19 +48,26 @@ def config_of(vpc: Vpc, cluster: ClusterConfig, view: View) -> GatewayConfig | N
     return parse(config_map.data) if config_map else None
 
 
+def listed_nodes(cluster: ClusterConfig, view: View) -> tuple[str, ...]:
+    """``external-gw-nodes``, which are gateway nodes for every Vpc."""
+    config_map = view.get(CONFIG_MAPS, CONFIG_MAP_NAME, cluster.namespace)
+    config = parse(config_map.data) if config_map else None
+    return config.nodes if config else ()
+
+
 def parse(data: Mapping[str, str]) -> GatewayConfig | None:
     """Returns ``None`` if the gateway is disabled. Invalid values are ignored here; ``problems`` reports them."""
     if data.get("enable-external-gw", "true").strip() == "false":
         return None
     nodes = tuple(dict.fromkeys(name for part in data.get("external-gw-nodes", "").split(",") if (name := part.strip())))
-    address = data.get("nic-ip", "").strip().partition("/")[0]
-    gateway_cidr = data.get("external-gw-addr", "").strip()
+    addresses = [part.strip().partition("/")[0] for part in data.get("nic-ip", "").split(",")]
+    gateway_cidrs = [part.strip() for part in data.get("external-gw-addr", "").split(",")]
     return GatewayConfig(
         nodes,
         data.get("external-gw-nic", "").strip(),
-        address if net.is_address(address) else "",
+        _one_of_each_family(addresses, net.is_address),
         net.mac(data.get("nic-mac", "").strip()),
-        gateway_cidr if _is_block(gateway_cidr) else "",
+        _one_of_each_family(gateway_cidrs, _is_block),
     )
 
 
@@ -65,16 +78,23 @@ def problems(config_map: ConfigMap, cluster: ClusterConfig, view: View) -> Itera
         return
     if data.get("type", "") not in TYPES:
         yield Warn(f"data.type: {shown(data['type'])} is unknown; choose centralized or distributed")
-    for key, example, parsed in (("nic-ip", "172.56.0.1/16", config.address), ("external-gw-addr", "172.56.0.254/16", config.gateway_cidr)):
+    for key, host, parsed in (("nic-ip", 1, config.addresses), ("external-gw-addr", 254, config.gateway_cidrs)):
         if data.get(key) and not parsed:
+            example = f"172.56.0.{host}/16, or 172.56.0.{host}/16,fd56::{host}/64 for both families"
             yield Warn(f"data.{key}: {shown(data[key])} is not an address with a prefix length; write it like {example}")
     if data.get("nic-mac") and not config.mac:
         yield Warn(f"data.nic-mac: {shown(data['nic-mac'])} is not a MAC address, and left out; write it like 0a:00:00:00:00:01")
     for name in config.nodes:
         if view.get(CONDITIONED_NODES, name) is None:
             yield Warn(f"data.external-gw-nodes: there is no Node {shown(name)}; name others, or add it to the cluster")
-    if config.gateway_cidr and config.address and not net.network(config.gateway_cidr).contains(net.address(config.address)):
-        yield Warn(f"data.nic-ip: {config.address} is not in the network of external-gw-addr, {net.network(config.gateway_cidr)}")
+    blocks = [net.network(text) for text in config.gateway_cidrs]
+    for address in config.addresses if blocks else ():
+        if not any(block.contains(net.address(address)) for block in blocks):
+            yield Warn(f"data.nic-ip: {address} is not in the network of external-gw-addr, {','.join(map(str, blocks))}")
+    if config.describes_network and len(config.blocks) < len(blocks):
+        yield Warn(
+            "data.nic-ip: has one family and external-gw-addr has two; the generated Subnet has only that one until you add the other"
+        )
     if not config.describes_network and view.get(SUBNETS, cluster.external_subnet) is None:
         keys = "external-gw-nic, external-gw-addr and nic-ip"
         yield Warn(f"data: there is no Subnet {cluster.external_subnet}; create it on a Vlan, or set {keys}")
@@ -88,14 +108,15 @@ def generated_network(config_map: ConfigMap, cluster: ClusterConfig, gateways: f
     name, config = cluster.external_subnet, parse(config_map.data)
     if config is None or not config.describes_network:
         return
-    block, gateway = net.network(config.gateway_cidr), config.gateway_cidr.partition("/")[0]
-    first, last = (net.text(block.version, number) for number in block.usable)
+    blocks = config.blocks
+    routers = [str(net.address(text.partition("/")[0])) for text in config.gateway_cidrs if net.network(text) in blocks]
+    ranges = ["..".join(net.text(block.version, number) for number in block.usable) for block in blocks]
     excluded_nodes = sorted(node.metadata.name for node in view.list(CONDITIONED_NODES) if node.metadata.name not in gateways)
     subnet: dict[str, object] = {
-        "cidrBlock": str(block),
-        "gateway": str(net.address(gateway)),
-        "excludeIps": [f"{first}..{last}", str(net.address(gateway))],
-        "protocol": f"IPv{block.version}",
+        "cidrBlock": ",".join(map(str, blocks)),
+        "gateway": ",".join(routers),
+        "excludeIps": [*ranges, *routers],
+        "protocol": "Dual" if len(blocks) > 1 else f"IPv{blocks[0].version}",
         "provider": "ovn",
         "vpc": cluster.router,
         "gatewayType": "distributed",
@@ -114,6 +135,12 @@ def generated_network(config_map: ConfigMap, cluster: ClusterConfig, gateways: f
         metadata = {"name": name, "labels": {MANAGED_BY: CONFIG_MAP_NAME}}
         manifest = {"apiVersion": kind.api_version, "kind": kind.kind, "metadata": metadata, "spec": spec}
         yield ManagedObject(Key(kind.resource, "", name), manifest)
+
+
+def _one_of_each_family(texts: Sequence[str], is_valid: Callable[[str], bool]) -> tuple[str, ...]:
+    """*texts* with IPv4 first; none if one is invalid, or two are of the same family."""
+    valid = all(map(is_valid, texts)) and len({":" in text for text in texts}) == len(texts)
+    return tuple(sorted(texts, key=lambda text: ":" in text)) if valid else ()
 
 
 def _is_block(text: str) -> bool:

@@ -1,7 +1,7 @@
 """``spec.enableExternal``: the router of a Vpc gets a port and an address in each of its external Subnets.
 
 OVN binds the port to the first gateway node that is alive. The nodes monitor each other by BFD over their tunnels, so failover does not
-need the controller.
+need the controller. BFD does not see a dead external link: the node reports that, and gets the lowest priority.
 """
 
 from __future__ import annotations
@@ -12,7 +12,7 @@ from typing import NamedTuple
 
 from msgspec.structs import replace
 
-from ovnloom.plugins.vpc.default_gateway import GatewayConfig, config_of
+from ovnloom.plugins.vpc.default_gateway import GatewayConfig, config_of, listed_nodes
 from ovnloom.plugins.vpc.model import OVN_EIPS, VLANS, VPCS, Vpc
 from ovnloom.sdk import (
     CONDITIONED_NODES,
@@ -36,9 +36,11 @@ from ovnloom.sdk import (
 from ovnloom.sdk.names import ANNOTATION, CHASSIS, NO_ATTACHMENT, in_ovn, report_key
 from ovnloom.sdk.ovn import derived_mac
 from ovnloom.sdk.routes import untracked_at_localnet
+from ovnloom.sdk.uplinks import why_node_is_cut_off
 
 GATEWAY_LABEL = ANNOTATION + "external-gw"  # "true" on the gateway nodes of external ports
 MAX_GATEWAYS = 5  # of a port: the active one, and those that may take its place
+ETHERNET_MTU = 1500
 
 
 class Gateway(NamedTuple):
@@ -47,6 +49,7 @@ class Gateway(NamedTuple):
     node: str
     chassis: str
     ready: bool
+    cut_off: bool = False  # from the external network
 
 
 class ExternalPort(NamedTuple):
@@ -57,6 +60,7 @@ class ExternalPort(NamedTuple):
     provider_network: str
     port_names: tuple[str, str]
     gateway_config: GatewayConfig | None  # of the default Vpc
+    listed_nodes: tuple[str, ...] = ()  # ``external-gw-nodes``
 
     @property
     def name(self) -> str:
@@ -79,8 +83,8 @@ def ports_of(vpc: Vpc, cluster: ClusterConfig, view: View) -> list[ExternalPort]
     for subnet_name in subnet_names(vpc, cluster, view):
         if not _why_unusable(vpc, subnet_name, view) and (subnet := view.applied_subnet(subnet_name)):
             vlan = view.get(VLANS, subnet.spec.vlan)
-            config = config_of(vpc, cluster, view)
-            usable.append(ExternalPort(name, subnet, vlan.network if vlan else "", view.vpc_ports(name, subnet_name), config))
+            network, config = vlan.network if vlan else "", config_of(vpc, cluster, view)
+            usable.append(ExternalPort(name, subnet, network, view.vpc_ports(name, subnet_name), config, listed_nodes(cluster, view)))
     return usable
 
 
@@ -93,9 +97,8 @@ def problems(vpc: Vpc, cluster: ClusterConfig, view: View) -> Iterator[str]:
         if reason := _why_unusable(vpc, name, view):
             yield f"{field}: {reason}"
     for external_port in ports_of(vpc, cluster, view):
-        if not any(_is_in_network(node, external_port.provider_network) for node in gateway_candidates(view, external_port.gateway_config)):
-            name = external_port.subnet.metadata.name
-            yield f"spec.enableExternal: no traffic can leave through Subnet {name}: {_why_no_gateway(external_port, view)}"
+        if reason := _why_no_gateway(external_port, view):
+            yield f"spec.enableExternal: no traffic can leave through Subnet {external_port.subnet.metadata.name}: {reason}"
 
 
 def missing_addresses(vpc: Vpc, cluster: ClusterConfig, view: View) -> Iterator[str]:
@@ -111,8 +114,8 @@ def address_request(external_port: ExternalPort, vpc: Vpc, view: View) -> Addres
     port, subnet = external_port.name, external_port.subnet
     name, eip = subnet.metadata.name, view.get(OVN_EIPS, port)
     candidates, field = [], f"spec of OvnEip {port}"
-    if external_port.gateway_config and external_port.gateway_config.address:
-        candidates, field = [external_port.gateway_config.address], "nic-ip"
+    if external_port.gateway_config and external_port.gateway_config.addresses:
+        candidates, field = list(external_port.gateway_config.addresses), "nic-ip"
     elif eip and not _owned_by_vpc(eip.metadata.owner_references):
         candidates = [eip.spec.v4_ip, eip.spec.v6_ip]
     requested = tuple(str(net.address(text)) for text in candidates if net.is_address(text) and net.contains(subnet.spec.cidr_block, text))
@@ -129,20 +132,22 @@ def gateways(external_port: ExternalPort, view: View) -> Sequence[Gateway]:
     Vpcs are spread over the nodes. After a failover the port stays on the new node, because moving back would break connections. While only
     one node of the cluster is ready, only that one is listed: with several, OVN waits for a BFD session with another node.
     """
-    candidates, configured = (
-        gateway_candidates(view, external_port.gateway_config),
-        external_port.gateway_config.nodes if external_port.gateway_config else (),
-    )
-    nodes = [node for node in candidates if _is_in_network(node, external_port.provider_network)]
+    candidates, network = _candidates(view, external_port.listed_nodes), external_port.provider_network
+    configured = external_port.gateway_config.nodes if external_port.gateway_config else ()  # their order counts for the default Vpc only
+    nodes = [node for node in candidates if _is_in_network(node, network)]
     nodes = nodes or [node for node in candidates if node.metadata.name in configured]  # listed nodes may be about to join the network
-    usable = [Gateway(node.metadata.name, chassis, node.ready) for node in nodes if (chassis := node.metadata.annotations.get(CHASSIS))]
+    usable = [
+        Gateway(node.metadata.name, chassis, node.ready, bool(why_node_is_cut_off(node, network)))
+        for node in nodes
+        if (chassis := node.metadata.annotations.get(CHASSIS))
+    ]
     active_chassis, ip = view.hosting_chassis(external_port.name), view.get(IPS, external_port.name)
     recorded_node = ip.spec.node_name if ip else ""  # survives a rebuild of the database
 
-    def rank(gateway: Gateway) -> tuple[bool, bool, bool, int, bytes]:
+    def rank(gateway: Gateway) -> tuple[bool, bool, bool, bool, int, bytes]:
         digest = sha256(f"{external_port.vpc}{gateway.chassis}".encode()).digest()
         position = configured.index(gateway.node) if gateway.node in configured else len(configured)
-        return gateway.chassis != active_chassis, not gateway.ready, gateway.node != recorded_node, position, digest
+        return gateway.cut_off, gateway.chassis != active_chassis, not gateway.ready, gateway.node != recorded_node, position, digest
 
     if any(not gateway.ready for gateway in usable) and sum(node.ready for node in view.list(CONDITIONED_NODES)) == 1:
         usable = [gateway for gateway in usable if gateway.ready] or usable
@@ -150,8 +155,12 @@ def gateways(external_port: ExternalPort, view: View) -> Sequence[Gateway]:
 
 
 def gateway_candidates(view: View, config: GatewayConfig | None = None) -> Sequence[ConditionedNode]:
-    """The nodes that are designated as gateways, by their label or in the ConfigMap of the default Vpc."""
-    configured = [node for name in (config.nodes if config else ()) if (node := view.get(CONDITIONED_NODES, name))]
+    """The nodes that are designated as gateways, by their label or in the ConfigMap."""
+    return _candidates(view, config.nodes if config else ())
+
+
+def _candidates(view: View, listed: Sequence[str]) -> Sequence[ConditionedNode]:
+    configured = [node for name in listed if (node := view.get(CONDITIONED_NODES, name))]
     others = [node for node in view.select(CONDITIONED_NODES, "external gateway", "true") if node not in configured]
     return [*configured, *others]
 
@@ -166,15 +175,33 @@ def contributions(external_port: ExternalPort, vpc: Vpc, view: View) -> Iterator
     owner: Mapping[str, object] = {"apiVersion": VPCS.api_version, "kind": VPCS.kind, "name": external_port.vpc, "uid": vpc.metadata.uid}
     yield ip_object(lease, pod=name, namespace="", node=gateway_nodes[0].node if gateway_nodes else "", owners=(owner,))
     if gateway_nodes:  # else every node would answer for the address
-        yield from _rows(external_port, lease, gateway_nodes)
+        yield from _rows(external_port, lease, gateway_nodes, _mtu_options(external_port, gateway_nodes, view))
 
 
-def _rows(external_port: ExternalPort, lease: AddressLease, gateway_nodes: Sequence[Gateway]) -> Iterator[Row]:
+def _mtu_options(external_port: ExternalPort, gateway_nodes: Sequence[Gateway], view: View) -> Mapping[str, str]:
+    """If a Subnet of the Vpc has a smaller ``mtu`` than the external network, this port tells senders of larger packets.
+
+    The Subnet's own port would do that after NAT, and quote an inner address that the sender does not know.
+    """
+    names = (subnet.metadata.name for subnet in view.select(SUBNETS, "vpc", external_port.vpc) if subnet.spec.mtu and subnet.on_router)
+    smallest = min((subnet.spec.mtu for subnet in map(view.applied_subnet, names) if subnet and subnet.spec.mtu), default=0)
+    if not smallest:
+        return {}
+    nodes = filter(None, (view.get(CONDITIONED_NODES, gateway.node) for gateway in gateway_nodes))
+    reported = (node.metadata.labels.get(report_key(external_port.provider_network, "mtu"), "") for node in nodes)
+    if smallest >= max((int(text) for text in reported if text.isdecimal() and len(text) < 6), default=ETHERNET_MTU):
+        return {}
+    # The two ends of TCP tell each other what they take, and what leaves by this port fits.
+    return {"gateway_mtu": str(smallest), "gateway_mtu_bypass": f'tcp || outport == "{external_port.name}"'}
+
+
+def _rows(external_port: ExternalPort, lease: AddressLease, gateway_nodes: Sequence[Gateway], options: Mapping[str, str]) -> Iterator[Row]:
     (name, switch_port), subnet = external_port.port_names, external_port.subnet
     networks = [
         f"{address}/{block.prefix}" for address in lease.addresses for block in subnet.blocks if block.contains(net.address(address))
     ]
     columns: dict[str, Value] = {"name": name, "networks": frozenset(networks), "mac": lease.mac, "external_ids": {"lr": external_port.vpc}}
+    columns |= {"options": options} if options else {}
     yield Row("Logical_Router_Port", columns, RowKey("Logical_Router", external_port.vpc).column("ports"))
     for index, gateway in enumerate(gateway_nodes):
         gateway_chassis: dict[str, Value] = {
@@ -224,14 +251,14 @@ def _why_unusable(vpc: Vpc, name: str, view: View) -> str:
 
 
 def _why_no_gateway(external_port: ExternalPort, view: View) -> str:
-    if not gateway_candidates(view, external_port.gateway_config):
+    """Why no gateway node reaches the external network; empty if one does."""
+    candidates, network = _candidates(view, external_port.listed_nodes), external_port.provider_network
+    if not candidates:
         return f"no Node has the label {GATEWAY_LABEL}=true; set it on the gateway nodes"
-    designation = (
-        "that external-gw-nodes names"
-        if external_port.gateway_config and external_port.gateway_config.nodes
-        else f"with the label {GATEWAY_LABEL}=true"
-    )
-    return f"no Node {designation} is in ProviderNetwork {external_port.provider_network}; check its conditions"
+    if reasons := [why_node_is_cut_off(node, network) for node in candidates if _is_in_network(node, network)]:
+        return f"{reasons[0]}, and no other gateway node does; check the cables, or add a gateway node" if all(reasons) else ""
+    designation = "that external-gw-nodes names" if external_port.listed_nodes else f"with the label {GATEWAY_LABEL}=true"
+    return f"no Node {designation} is in ProviderNetwork {network}; check its conditions"
 
 
 def _is_in_network(node: ConditionedNode, network: str) -> bool:

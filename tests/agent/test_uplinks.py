@@ -13,7 +13,7 @@ from pathlib import Path
 import pytest
 
 from ovnloom.agent.ovs import SwitchError
-from ovnloom.agent.uplink import bypass, dbus, networkd, takeover, uplinks, vlan, vswitchd
+from ovnloom.agent.uplink import bypass, carrier, dbus, networkd, takeover, uplinks, vlan, vswitchd
 from ovnloom.agent.uplink.note import TakeoverNotes
 from ovnloom.agent.uplink.rtnetlink import Device
 from ovnloom.core.desired.host_uplink import Uplink, UplinkReport
@@ -117,6 +117,30 @@ async def test_the_node_is_reached_after_each_step(a_node: Node, a_wire: Wire, e
             await taken(made, replace(OFFICE, exchange_names=exchange_names))
             await given_back(made)
     assert not walk.gaps and [step for step in walk.steps if "rename" not in step] == [*TAKING, *GIVING_BACK]
+
+
+async def test_the_carrier_of_the_nic_is_reported(a_node: Node, a_wire: Wire, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(carrier, "HOLD_DOWN", 0.2)
+    async with running(a_node) as made:
+        await taken(made)
+        a_wire.unplug()
+        try:
+            await until(made, lambda: made.reports["office"] == replace(IN_OFFICE, no_carrier=True, lost_default_route=True))
+        finally:
+            a_wire.plug()
+        await until(made, lambda: made.reports["office"] == IN_OFFICE)
+        assert addresses("br-office") == OWN
+        await given_back(made)
+
+
+async def test_the_bridge_follows_the_mtu_of_the_nic(a_node: Node, a_wire: Wire) -> None:
+    async with running(a_node) as made:
+        await taken(made)
+        for mtu in (1400, 1450):
+            sh("ip", "link", "set", "eth0", "mtu", str(mtu))
+            await until(made, lambda: made.reports["office"].mtu == mtu)  # noqa: B023  # it is asked here
+            wait(lambda: f"mtu {mtu} " in sh("ip", "link", "show", "br-office"), "the MTU of the bridge")  # noqa: B023
+        await given_back(made)
 
 
 async def test_a_kernel_without_the_filters_of_the_bypass(a_node: Node, a_wire: Wire, monkeypatch: pytest.MonkeyPatch) -> None:

@@ -87,6 +87,24 @@ def test_who_is_seen_by_others(outside: Cluster) -> None:
     assert outside.inside(db, "curl", "-s", "-m", "30", f"http://{FOR_ONE}:{PORT}/clientip").startswith(FOR_ALL)
 
 
+def test_the_cable_of_the_gateway_node_is_pulled(outside: Cluster) -> None:
+    def set_port_of_switch(state: str) -> None:
+        run(datacentre.on_host(outside.plan, "switch", "ip", "link", "set", node, state), timeout=60)
+
+    def not_ready() -> list[str]:
+        return list(outside.get("provider-networks", "net1")["status"].get("notReadyNodes", ()))
+
+    outside.eventually(lambda: answer(outside, f"{FOR_ONE}:{PORT}/hostname") == "web", "the Pod at its address outside")
+    node = outside.get("ips", f"{NAMESPACE}-external")["spec"]["nodeName"]
+    set_port_of_switch("down")
+    try:
+        outside.eventually(lambda: answer(outside, f"{FOR_ONE}:{PORT}/hostname") == "web", "an answer through another node")
+        outside.eventually(lambda: not_ready() == [node], f"{node} as not ready in the ProviderNetwork")
+    finally:
+        set_port_of_switch("up")
+        outside.eventually(lambda: not not_ready(), f"{node} back in the ProviderNetwork")
+
+
 def test_annotations_of_pods_in_the_default_vpc(outside: Cluster, namespace: str) -> None:
     outside.kubectl("patch", "vpc", "ovn-cluster", "--type=merge", "-p", json.dumps({"spec": {"enableExternal": True}}))
     outside.kubectl("annotate", "subnet", "external", f"ovnloom.io/namespaces={namespace}")

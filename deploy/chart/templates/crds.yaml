@@ -1528,6 +1528,11 @@ spec:
                 type: object
                 additionalProperties:
                   type: string
+              noCarrier:
+                description: Further interfaces of the pod whose link is dead.
+                type: array
+                items:
+                  type: string
 ---
 apiVersion: apiextensions.k8s.io/v1
 kind: CustomResourceDefinition

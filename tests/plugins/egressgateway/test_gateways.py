@@ -134,7 +134,8 @@ def test_fixed_addresses_on_a_vlan_and_without_them_again() -> None:
     cluster.apply(gateway(externalSubnet="external", **dict.fromkeys(fixed, ())))
     template = deployment(cluster)["spec"]["template"]
     assert not [key for key in template["metadata"]["annotations"] if key.endswith(IP_POOL.removeprefix(ANNOTATION))]
-    assert not template["spec"]["affinity"]["nodeAffinity"]
+    [term] = template["spec"]["affinity"]["nodeAffinity"]["requiredDuringSchedulingIgnoredDuringExecution"]["nodeSelectorTerms"]
+    assert [expression["key"] for expression in term["matchExpressions"]] == ["net1.provider-network.kubernetes.io/ready"]
 
 
 def test_multus_is_asked_only_for_what_the_agent_cannot_make() -> None:

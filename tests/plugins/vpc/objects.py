@@ -34,6 +34,15 @@ def gateway(number: int, *networks: str, label: str = "true", ready: bool = True
     return made
 
 
+def unplugged(number: int, value: str | None = "true") -> Manifest:
+    """Node ``n1`` reports that its NIC in ``net1`` has no carrier; with ``None`` that it is back."""
+    return {
+        "apiVersion": "v1",
+        "kind": "Node",
+        "metadata": {"name": f"n{number}", "annotations": {report_key("net1", "no_carrier"): value}},
+    }
+
+
 def status(cluster: FakeCluster, name: str) -> Any:
     return msgspec.json.decode(cluster.get(VPCS, name).status)
 

@@ -105,3 +105,27 @@ def test_another_vpc_gets_its_address_in_the_generated_subnet_by_an_ovn_eip() ->
     cluster.apply(manifest("OvnEip", "lime-external", externalSubnet="external", type="lrp", v4Ip="172.56.0.2"))
     assert cluster.get(IPS, "lime-external").addresses == ("172.56.0.2",)
     assert "there is no address" not in message(cluster, "lime")
+
+
+def test_its_nodes_are_gateways_of_every_vpc() -> None:
+    cluster = cluster_of()
+    cluster.apply(*physical(), config(external_gw_nodes="n2,n1", external_gw_addr="10.5.204.254/24,fd05::254/64"))
+    cluster.apply(manifest("Vpc", "lime", enableExternal=True))
+    assert sorted(gateways(cluster)) == ["c1", "c2"] and not message(cluster, "lime") and not told(cluster)
+    cluster.apply(config(enable_external_gw="false"))
+    assert not gateways(cluster)
+
+
+def test_the_generated_subnet_has_both_families() -> None:
+    cluster, data = (
+        cluster_of(),
+        {"external_gw_nodes": "n2", "external_gw_nic": "eth1", "external_gw_addr": "fd56::254/64, 172.56.0.254/16"},
+    )
+    cluster.apply(gateway(2, "external"), config(**data, nic_ip="172.56.0.1/16"))
+    assert cluster.get(SUBNETS, "external").spec.cidr_block == "172.56.0.0/16" and "has one family" in told(cluster)
+    cluster = cluster_of()
+    cluster.apply(gateway(2, "external"), config(**data, nic_ip="172.56.0.1/16,fd56::1/64"))
+    assert cluster.get(SUBNETS, "external").spec.gateway == "172.56.0.254,fd56::254" and not cluster.failures
+    assert cluster.rows("Logical_Router_Port")[PORT]["networks"] == {"172.56.0.1/16", "fd56::1/64"}
+    again = cluster.restarted()
+    assert not again.units and not again.writes

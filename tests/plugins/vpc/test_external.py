@@ -8,7 +8,7 @@ from ovnloom.core.ovn.ops import Update
 from ovnloom.plugins.vpc.model import VPCS
 from ovnloom.sdk import IPS, SUBNETS
 from ovnloom.sdk.testing import FakeCluster, cluster_with
-from tests.plugins.vpc.objects import Manifest, gateway, manifest, message, physical, status
+from tests.plugins.vpc.objects import Manifest, gateway, manifest, message, physical, status, unplugged
 
 PORT = "lime-external"
 
@@ -99,6 +99,30 @@ def test_a_node_that_is_not_ready_is_the_last(cluster: FakeCluster) -> None:
     first, second, third = gateways(cluster)
     cluster.apply(gateway(int(first[1]), ready=False))
     assert gateways(cluster) == [second, third, first]
+
+
+def test_a_node_without_carrier_is_the_last_and_does_not_take_the_port_back(cluster: FakeCluster) -> None:
+    def ovn_binds(chassis: str) -> None:
+        uuid = cluster.rows("Logical_Router_Port")[PORT].uuid
+        cluster.external_write(Update("Logical_Router_Port", uuid, {"status": {"hosting-chassis": chassis}}))
+        cluster.settle()
+
+    cluster.apply(lime())
+    first, second, third = gateways(cluster)
+    ovn_binds(first)
+    cluster.apply(unplugged(int(first[1])))
+    assert gateways(cluster) == [second, third, first] and not message(cluster, "lime")
+    ovn_binds(second)
+    cluster.apply(*map(unplugged, (1, 2, 3)))
+    assert gateways(cluster)[0] == second and "has no carrier" in message(cluster, "lime"), "the port and its rules stay"
+    cluster.apply(*(unplugged(number, None) for number in (1, 2, 3)))
+    assert gateways(cluster)[0] == second and not message(cluster, "lime")
+
+
+def test_senders_outside_learn_the_smallest_mtu_of_its_subnets(cluster: FakeCluster) -> None:
+    for mtu, told in ((0, None), (1400, "1400"), (1500, None)):
+        cluster.apply(lime(), manifest("Subnet", "inner", vpc="lime", cidrBlock="10.66.0.0/24", mtu=mtu))
+        assert cluster.rows("Logical_Router_Port")[PORT].get("options", {}).get("gateway_mtu") == told
 
 
 def test_the_only_node_that_is_ready_is_the_only_gateway(cluster: FakeCluster) -> None:

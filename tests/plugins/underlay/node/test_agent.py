@@ -97,6 +97,15 @@ def test_a_node_says_how_it_is_in_the_network() -> None:
     assert changes(node(**patch.annotations), [office], ready) == NodePatch(labels, {f"office.{MARK}/warning": None})
 
 
+def test_a_dead_link_is_reported_and_the_labels_stay() -> None:
+    office, key = network("office"), f"office.{MARK}/no_carrier"
+    labels = {f"office.{MARK}/{about}": value for about, value in (("ready", "true"), ("interface", "eth1"), ("mtu", "1500"))}
+    for lost_default_route, value in ((False, "true"), (True, "default-route")):
+        report = UplinkReport("eth1", 1500, no_carrier=True, lost_default_route=lost_default_route)
+        assert changes(node(labels=labels), [office], {"office": report}) == NodePatch({}, {key: value})
+    assert changes(node("n1", labels, **{key: "true"}), [office], {"office": UplinkReport("eth1", 1500)}) == NodePatch({}, {key: None})
+
+
 async def test_the_agent_of_a_node_takes_nics_once_it_knows_the_networks() -> None:
     """With all plugins that a node has."""
     agent = Agent(load(AGENT, Config()), Client(Access("http://127.0.0.1:1")), Options("n1"))

@@ -1,0 +1,82 @@
+"""For a plugin that places gateways: whether a node or a Pod reaches a physical network. List ``VLANS`` in ``resource_kinds``."""
+
+from __future__ import annotations
+
+from ovnloom.core.kube.kinds import NODES, Node, Pod, Subnet
+from ovnloom.core.kube.resource import Fields, Kind, Object
+from ovnloom.core.names import CHASSIS, in_ovn, report_key
+from ovnloom.core.pod_config import POD_CONFIGS
+from ovnloom.core.view import View
+
+__all__ = [
+    "DEFAULT_ROUTE",
+    "VLANS",
+    "has_lost_default_route",
+    "member_labels",
+    "provider_network",
+    "why_node_is_cut_off",
+    "why_pod_is_cut_off",
+]
+
+DEFAULT_ROUTE = "default-route"  # the annotation ``no_carrier`` of a node has this value if its default route uses that NIC, else "true"
+
+
+class VlanSpec(Fields):
+    provider: str = ""
+    provider_interface_name: str = ""
+
+
+class Vlan(Object):
+    """A Vlan with the name of its ProviderNetwork."""
+
+    spec: VlanSpec = VlanSpec()
+
+
+VLANS: Kind[Vlan] = Kind("kubeovn.io", "v1", "vlans", "Vlan", Vlan, namespaced=False, optional=True)
+
+
+def provider_network(subnet: Subnet, view: View) -> str:
+    """The name of the ProviderNetwork that *subnet* is in; empty if it is on no VLAN of OVN."""
+    vlan = view.get(VLANS, subnet.spec.vlan) if subnet.spec.vlan and in_ovn(subnet.spec.provider) else None
+    return vlan.spec.provider or vlan.spec.provider_interface_name if vlan else ""
+
+
+def member_labels(subnet: Subnet, view: View) -> dict[str, str]:
+    """The labels of the nodes on which a Pod can be in *subnet*. A node keeps them while its NIC has no carrier."""
+    network = provider_network(subnet, view)
+    return {report_key(network, "ready"): "true"} if network else {}
+
+
+def why_node_is_cut_off(node: Node, network: str) -> str:
+    """Why *node* does not reach the ProviderNetwork *network* now, as a clause that names both; empty if it does."""
+    meta = node.metadata
+    if meta.labels.get(report_key(network, "ready")) != "true":
+        return f"node {meta.name} is not in ProviderNetwork {network}"
+    if report_key(network, "no_carrier") in meta.annotations:
+        nic = meta.labels.get(report_key(network, "interface"), "the NIC")
+        return f"{nic} of node {meta.name} has no carrier, so the node does not reach ProviderNetwork {network}"
+    return ""
+
+
+def has_lost_default_route(node: Node) -> bool:
+    """Whether a default route of *node* uses the NIC of a ProviderNetwork that has no carrier."""
+    ending = report_key("", "no_carrier")
+    return any(value == DEFAULT_ROUTE and key.endswith(ending) for key, value in node.metadata.annotations.items())
+
+
+def why_pod_is_cut_off(pod: Pod, subnet: Subnet, view: View) -> str:
+    """Why the ``ExtraInterface`` of *pod* does not reach the hosts of *subnet* now, as a clause; empty if it does.
+
+    On a VLAN of OVN the node's NIC decides. A macvlan has the carrier of its NIC, and the node reports that in the PodConfig.
+    """
+    if (node := view.get(NODES, pod.spec.node_name)) is None:
+        return ""
+    if CHASSIS not in node.metadata.annotations:
+        return f"ovnloom does not run on node {node.metadata.name} (the chart's value nodes); select other nodes for the gateway"
+    if network := provider_network(subnet, view):
+        return why_node_is_cut_off(node, network)
+    for config in view.select(POD_CONFIGS, "no carrier", pod.metadata.uid) if view.watches(POD_CONFIGS) else ():
+        for interface in config.spec.interfaces:
+            if interface.subnet == subnet.metadata.name and interface.name in config.status.no_carrier:
+                return f"{interface.nic or 'the NIC'} of node {node.metadata.name} has no carrier"
+    return ""
