@@ -10,6 +10,7 @@ from typing import Any
 from msgspec.structs import replace as copied
 
 from ovnloom.agent.request import CONFIGURATION, FAILED, INTERFACE, TRY_AGAIN, CniError, WantedRoute
+from ovnloom.core.attachments import interfaces_of, selected_networks
 from ovnloom.core.desired.host import Route
 from ovnloom.core.errors import shown
 from ovnloom.core.kube.kinds import Ip, Pod
@@ -151,7 +152,16 @@ class PublishedAttachment:
 def attachment_of(pod: Pod, provider: str, interface: str) -> PublishedAttachment:
     """The attachment whose device the runtime calls *interface*. Where a pod has several in one network, the name says which one it is."""
     named = PublishedAttachment(pod, f"{provider}.{interface}")
-    return named if provider != DEFAULT_PROVIDER and named.annotation(ALLOCATED) else PublishedAttachment(pod, provider)
+    if provider != DEFAULT_PROVIDER and (named.annotation(ALLOCATED) or _is_of_a_sibling(pod, provider, interface)):
+        return named
+    return PublishedAttachment(pod, provider)
+
+
+def _is_of_a_sibling(pod: Pod, provider: str, interface: str) -> bool:
+    """Whether the addresses under *provider* are those of another interface that the pod has in the network of *interface*."""
+    selected = selected_networks(pod)
+    holders = [name for name, held in interfaces_of(pod).items() if held == provider and name != interface]
+    return interface in selected and any(str(selected.get(name)) == str(selected[interface]) for name in holders)
 
 
 def routes_of(wanted: Iterable[WantedRoute], interface: str) -> tuple[Route, ...]:

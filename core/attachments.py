@@ -18,7 +18,7 @@ from msgspec.structs import replace
 
 from ovnloom.core.errors import Invalid, NotYet, shown
 from ovnloom.core.kube.kinds import IPS, NETWORK_ATTACHMENT_DEFINITIONS, PODS, Pod
-from ovnloom.core.kube.resource import Key, Object
+from ovnloom.core.kube.resource import Key, Metadata, Object
 from ovnloom.core.limits import register_limit
 from ovnloom.core.names import (
     ALLOCATED,
@@ -51,9 +51,11 @@ if TYPE_CHECKING:
 
 CNI_PLUGIN = "kube-ovn"
 FIRST_INTERFACE = "eth0"  # as the container runtime calls it
+MULTUS_NAMESPACE = "kube-system"  # where Multus looks for a default network that is named without a Namespace
 NETWORKS_LIMIT = register_limit("Pod", f"annotation {NETWORKS}", "networks", 32)
 _SHORT_FORM = re.compile(r"(?:(?P<namespace>[^/@]+)/)?(?P<name>[^/@]+)(?:@(?P<interface>[^/@]+))?")
 _INTERFACE = re.compile(r"[A-Za-z0-9](?:[-A-Za-z0-9]{0,13}[A-Za-z0-9])?")  # it becomes part of names of annotations and ports
+_MAC_WITHOUT_COLONS = re.compile(r"[0-9a-f]{2}(-[0-9a-f]{2}){5}|[0-9a-f]{4}(\.[0-9a-f]{4}){2}", re.IGNORECASE)
 P = TypeVar("P", bound=Pod)
 
 
@@ -83,6 +85,7 @@ class Attachment:
     | ``blue.default.ovn`` | one in the network of the NetworkAttachmentDefinition ``blue`` in Namespace ``default`` |
     | ``blue.default.ovn.net1`` | the interface ``net1``, if the pod has several in that network |
     | ``mac.default`` | one that another CNI plugin makes, such as macvlan: we give it addresses, and OVN has no port for it |
+    | ``mac.default.net1`` | the interface ``net1``, if the pod has several in that network |
 
     *subnet_provider* is the ``spec.provider`` of the Subnets that give addresses there. The default network has no *selection*.
     *subnet* is the one that a plugin has chosen for it in the pod's PodConfig.
@@ -109,16 +112,21 @@ _ONLY_DEFAULT = Attachments((Attachment(),))
 
 
 def attachments(pod: Pod, view: View) -> Attachments:
-    """The networks that *pod* asks for, and those that a plugin gives it in its PodConfig."""
-    selected = _selected_attachments(pod, view)
-    if CONFIGURED_BY not in pod.metadata.annotations:  # the usual case
+    """The networks that *pod* asks for, and those that a plugin gives it in its PodConfig.
+
+    While its PodConfig is missing, it keeps those that it has. It keeps those of other CNI plugins as long as it lives: their interfaces
+    stay in the pod, and no port of OVN cuts them off.
+    """
+    selected, is_configured = _selected_attachments(pod, view), CONFIGURED_BY in pod.metadata.annotations
+    recorded = [provider for provider in recorded_providers(pod.metadata.annotations) if provider != DEFAULT_PROVIDER]
+    if not is_configured and not recorded:  # the usual case
         return selected
     by_provider = {attachment.provider: attachment for attachment in selected.networks}
-    if (config := config_of(pod, view)) is None:  # the pod keeps the networks that it has
-        for provider in recorded_providers(pod.metadata.annotations):
-            ip = view.get(IPS, port_of(pod.metadata, provider)) if provider != DEFAULT_PROVIDER else None
-            if ip and ip.metadata.annotations.get(OWNER_UID) == pod.metadata.uid:  # its author can write the annotation, but not this
-                by_provider.setdefault(provider, _recorded_attachment(provider))
+    config = config_of(pod, view) if is_configured else None
+    for provider in recorded:
+        is_kept = not in_ovn(provider) or (is_configured and config is None)
+        if is_kept and provider not in by_provider and _was_given(pod, provider, view):
+            by_provider[provider] = _recorded_attachment(provider)
     for interface in config.spec.interfaces if config else ():
         if not interface.addressed:
             continue
@@ -128,18 +136,29 @@ def attachments(pod: Pod, view: View) -> Attachments:
     return Attachments(tuple(by_provider.values()), selected.problems)
 
 
+def _was_given(pod: Pod, provider: str, view: View) -> bool:
+    """Whether the controller has given *pod* addresses in the network of *provider*. Its author can write annotations that say so."""
+    port, uid = port_of(pod.metadata, provider), pod_or_vm_uid(pod.metadata)
+    if (lease := view.lease(port)) and lease.uid == uid:
+        return True
+    return (ip := view.get(IPS, port)) is not None and ip.metadata.annotations.get(OWNER_UID) == uid
+
+
 def _selected_attachments(pod: Pod, view: View) -> Attachments:
-    annotations, namespace = pod.metadata.annotations, pod.metadata.namespace
+    annotations = pod.metadata.annotations
     if NETWORKS not in annotations and DEFAULT_NETWORK not in annotations:  # the usual case
         return _ONLY_DEFAULT
-    parsed = [_read_selections(annotations.get(key, "").strip(), namespace, key) for key in (DEFAULT_NETWORK, NETWORKS)]
+    parsed = _selections_of(pod.metadata)
     replacing_default, additional = (selections for selections, _ in parsed)
     problems = [message for _, messages in parsed for message in messages]
     unreadable = any(messages and not selections for selections, messages in parsed)
     recorded = recorded_providers(annotations) if unreadable else ()  # the pod keeps the networks that it has
     by_provider = {} if replacing_default or (recorded and DEFAULT_PROVIDER not in recorded) else {DEFAULT_PROVIDER: Attachment()}
-    times_named = Counter(str(selection) for selection in additional)
-    for selection in (*replacing_default[:1], *additional):
+    times_named = Counter(str(selection) for selection in (*replacing_default[:1], *additional))
+    for number, selection in enumerate((*replacing_default[:1], *additional), start=0 if replacing_default else 1):
+        several = number > 0 and times_named[str(selection)] > 1
+        if number and not selection.interface and (several or _has_addresses_as(f"net{number}", selection, annotations)):
+            selection = replace(selection, interface=f"net{number}")  # as Multus calls it
         try:
             network = _subnet_provider(selection, pod, view)
         except Invalid as invalid:
@@ -148,11 +167,12 @@ def _selected_attachments(pod: Pod, view: View) -> Attachments:
         if network is None:
             continue
         provider = network
-        if selection.interface and in_ovn(network):
-            several, first = times_named[str(selection)] > 1, network not in by_provider
-            provider = _provider_of_interface(network, selection.interface, pod, view, several=several, first=first)
-        if provider in by_provider:
-            problems.append(f"annotation {NETWORKS}: names {selection} twice; name the interfaces: {selection}@net1,{selection}@net2")
+        if selection.interface:
+            provider = _provider_of_interface(network, selection.interface, pod, view, several=several, first=network not in by_provider)
+        if provider in by_provider or in_ovn(provider) != in_ovn(network):
+            problems.append(
+                f"annotation {NETWORKS}: the name {selection.interface} of an interface in {selection} is taken; choose another"
+            )
         else:
             by_provider[provider] = Attachment(provider, network, selection)
     for provider in recorded:
@@ -161,8 +181,14 @@ def _selected_attachments(pod: Pod, view: View) -> Attachments:
     return Attachments(tuple(by_provider.values()), problems)
 
 
+def _has_addresses_as(interface: str, selection: Selection, annotations: Mapping[str, str]) -> bool:
+    """Whether the pod with these *annotations* has addresses in that network under a provider with the name *interface* in it."""
+    network = f"{selection.name}.{selection.namespace}"
+    return any(annotation_for(f"{name}.{interface}", ALLOCATED) in annotations for name in (network, f"{network}.{DEFAULT_PROVIDER}"))
+
+
 def _recorded_attachment(provider: str) -> Attachment:
-    """The attachment that *provider* stands for, for a pod whose annotation cannot be parsed any more."""
+    """The attachment that *provider* stands for, for a pod whose annotation does not name it any more."""
     network, ovn, interface = provider.partition(f".{DEFAULT_PROVIDER}")
     name, _, namespace = network.rpartition(".")
     return Attachment(provider, network + ovn, Selection(name, namespace, interface.removeprefix(".")))
@@ -225,13 +251,18 @@ def with_selected_addresses(pod: P, attachment: Attachment) -> P:
     if (selection := attachment.selection) is None:
         return pod
     renamed_pod = pod_in_network(pod, attachment.provider)
-    chosen = {IP_ADDRESS: ",".join(ip.partition("/")[0] for ip in selection.ips), MAC_ADDRESS: selection.mac}
+    chosen = {IP_ADDRESS: ",".join(ip.partition("/")[0] for ip in selection.ips), MAC_ADDRESS: _with_colons(selection.mac)}
     chosen[LOGICAL_SWITCH] = attachment.subnet
     for key in (IP_ADDRESS, MAC_ADDRESS) if selection.interface else ():
         interface_key = f"{annotation_for(f'{selection.name}.{selection.namespace}', key)}.{selection.interface}"
         chosen[key] = pod.metadata.annotations.get(interface_key, "") or chosen[key]
     annotations = renamed_pod.metadata.annotations | {key: value for key, value in chosen.items() if value}
     return replace(renamed_pod, metadata=replace(renamed_pod.metadata, annotations=annotations))
+
+
+def _with_colons(mac: str) -> str:
+    """Multus also takes ``DE-AD-00-00-BE-AF`` and ``dead.0000.beaf``."""
+    return ":".join(re.findall(r"\w\w", mac)) if _MAC_WITHOUT_COLONS.fullmatch(mac) else mac
 
 
 def recorded_providers(annotations: Mapping[str, str]) -> Iterable[str]:
@@ -248,9 +279,7 @@ def selected_networks(pod: Object) -> dict[str, Selection]:
     meta = pod.metadata
     if NETWORKS not in meta.annotations and DEFAULT_NETWORK not in meta.annotations:
         return {}
-    replacing_default, additional = (
-        _read_selections(meta.annotations.get(key, "").strip(), meta.namespace, key)[0] for key in (DEFAULT_NETWORK, NETWORKS)
-    )
+    replacing_default, additional = (selections for selections, _ in _selections_of(meta))
     by_interface = {selection.interface or f"net{number}": selection for number, selection in enumerate(additional, start=1)}
     return ({FIRST_INTERFACE: replacing_default[0]} if replacing_default else {}) | by_interface
 
@@ -265,7 +294,7 @@ def interfaces_of(pod: Pod, config: PodConfig | None = None) -> dict[str, str]:
     interfaces = {} if FIRST_INTERFACE in selected or DEFAULT_PROVIDER not in providers else {FIRST_INTERFACE: DEFAULT_PROVIDER}
     for interface, selection in selected.items():
         network = f"{selection.name}.{selection.namespace}"
-        candidates = (f"{network}.{DEFAULT_PROVIDER}.{interface}", f"{network}.{DEFAULT_PROVIDER}", network)
+        candidates = (f"{network}.{DEFAULT_PROVIDER}.{interface}", f"{network}.{DEFAULT_PROVIDER}", f"{network}.{interface}", network)
         if provider := next((provider for provider in candidates if provider in providers), ""):
             interfaces[interface] = provider
             del providers[provider]
@@ -366,6 +395,19 @@ def _plugin_and_provider(name: str, config: str) -> tuple[str, str]:
         if isinstance(ipam, dict) and ipam.get("type") == CNI_PLUGIN:
             return str(settings.get("type", "")), str(ipam.get("provider", ""))
     return "", ""
+
+
+def _selections_of(meta: Metadata) -> list[tuple[Sequence[Selection], Sequence[str]]]:
+    """What ``_read_selections`` finds in the annotation for ``eth0``, and in that for further interfaces."""
+    default, additional = (meta.annotations.get(key, "").strip() for key in (DEFAULT_NETWORK, NETWORKS))
+    readings = [_read_selections(default, namespace, DEFAULT_NETWORK) for namespace in (MULTUS_NAMESPACE, meta.namespace)]
+
+    def is_allocated(selection: Selection) -> bool:
+        return annotation_for(f"{selection.name}.{selection.namespace}.{DEFAULT_PROVIDER}", ALLOCATED) in meta.annotations
+
+    # a pod that has its eth0 in a network of its own Namespace keeps it
+    first = next((reading for reading in readings if any(map(is_allocated, reading[0]))), readings[0])
+    return [first, _read_selections(additional, meta.namespace, NETWORKS)]
 
 
 @lru_cache(1000)  # all pods of a Deployment have the same annotation

@@ -2,10 +2,12 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 from datetime import datetime
 
+from ovnloom.core.attachments import CNI_PLUGIN
 from ovnloom.core.explain import node
 from ovnloom.core.explain.cluster_state import (
     AGENT,
@@ -23,6 +25,8 @@ from ovnloom.core.explain.stages import Stage, State, in_order
 from ovnloom.core.names import ALLOCATED, DEFAULT_PROVIDER, IP_ADDRESS, LOGICAL_SWITCH, MAC_ADDRESS, ROUTED, annotation_for, in_ovn, port_of
 
 _PULL = ("ErrImagePull", "ImagePullBackOff", "InvalidImageName", "ErrImageNeverPull")
+_MISSING_PROGRAM = re.compile(r'failed to find plugin \\*"([\w.-]{1,64})\\*" in path \[([^]]{1,200})\]')
+_BUNDLED = ("loopback", "portmap", "macvlan", "ipvlan")  # what cni/plugins.py installs
 CLOCK_TOLERANCE = 5.0  # seconds by which clocks of nodes may differ
 
 
@@ -238,7 +242,13 @@ def _sandbox_error(facts: Facts) -> str:
     failures = [event for event in facts.events if event.reason == "FailedCreatePodSandBox"]
     if not failures:
         return ""
-    message = failures[-1].message
+    # Multus puts the request before the cause, and its configuration behind it
+    message = failures[-1].message.rpartition("ERRORED: ")[2].partition(": StdinData: ")[0].removesuffix("\n'")
+    if (missing := _MISSING_PROGRAM.search(message)) and missing[1] != CNI_PLUGIN:
+        way = "install it there, or correct the type in the NetworkAttachmentDefinition"
+        if missing[1] in _BUNDLED:
+            way = f"restart pod kube-ovn-cni on {facts.node}, which installs it into the chart's cni_conf.CNI_BIN_DIR"
+        return f"the CNI program {missing[1]} is not in {missing[2]}; {way}"
     if any(words in message for words in ("failed to find plugin", "no networks found", "cni config uninitialized")):
         way = f"restart pod kube-ovn-cni on {facts.node}, which puts both there"
         return f"the CNI configuration or the plugin is missing there ({message[-160:]}); {way}"

@@ -8,12 +8,15 @@ from ovnloom.plugins.subnet.model import has_vpc
 from ovnloom.plugins.subnet.validate import SELECTORS
 from ovnloom.sdk import NAMESPACES, SUBNETS, VPCS, Invalid, NotYet, Pod, Subnet, View, shown
 from ovnloom.sdk.attachments import Attachment
-from ovnloom.sdk.names import DEFAULT_PROVIDER, LOGICAL_SWITCH
+from ovnloom.sdk.names import DEFAULT_PROVIDER, LOGICAL_SWITCH, annotation_for, in_ovn
 from ovnloom.sdk.selectors import matches
 
 
 def bound_subnets(namespace: str, view: View) -> list[Subnet]:
-    """The Subnets that name *namespace* in ``spec.namespaces``, or select it by ``spec.namespaceSelectors``."""
+    """The Subnets that name *namespace* in ``spec.namespaces``, or select it by ``spec.namespaceSelectors``.
+
+    Not those for other CNI plugins: there these fields only say who may join.
+    """
     bound = {subnet.metadata.name: subnet for subnet in view.select(SUBNETS, "namespace", namespace)}
     if with_selectors := list(view.select(SUBNETS, "namespace", "*")):
         its_namespace = view.get(NAMESPACES, namespace)
@@ -21,7 +24,7 @@ def bound_subnets(namespace: str, view: View) -> list[Subnet]:
         for subnet in with_selectors:
             if any(matches(selector, labels) for selector in subnet.spec.namespace_selectors[: SELECTORS.most]):
                 bound[subnet.metadata.name] = subnet
-    return [bound[name] for name in sorted(bound)]
+    return [bound[name] for name in sorted(bound) if in_ovn(bound[name].spec.provider)]
 
 
 def subnets_of_namespace(namespace: str, view: View) -> list[Subnet]:
@@ -88,6 +91,18 @@ def candidate_subnets(pod: Pod, view: View, fallback: str, attachment: Attachmen
     if view.has_any(SUBNETS, "outside default vpc", "true"):  # without such Subnets no other Vpc matters
         view.require_fresh(VPCS, pod)
     return (fallback,)
+
+
+def with_switch(names: Sequence[str], provider: str, view: View) -> Sequence[str]:
+    """Those of the Subnets *names* in which an interface in the network of *provider* can be. Raises ``Invalid`` if there are none."""
+    subnets = {name: view.get(SUBNETS, name.partition("/")[0]) for name in names if in_ovn(provider)}
+    without = {name: subnet for name, subnet in subnets.items() if subnet and not in_ovn(subnet.spec.provider)}
+    if (usable := [name for name in names if name not in without]) or not without:
+        return usable
+    subnet = next(iter(without.values()))
+    mistake = f"only has addresses for interfaces of another CNI plugin (spec.provider: {subnet.spec.provider})"
+    fix = f"name a Subnet of OVN in the annotation {annotation_for(provider, LOGICAL_SWITCH)}"
+    raise Invalid(NotYet(f"Subnet {subnet.metadata.name} {mistake}; {fix}"), reason="SubnetNotAllowed")
 
 
 def with_vpc(names: Sequence[str], pod: Pod, view: View, default_vpc: str) -> Sequence[str]:

@@ -10,7 +10,7 @@ from msgspec.structs import replace as replace_struct
 
 from ovnloom.plugins.subnet import changes, crds, kept, machines, model, mtu, networks, node_network, reservations, rows
 from ovnloom.plugins.subnet.annotations import annotated_addresses, ignored_changes
-from ovnloom.plugins.subnet.candidates import bound_subnets, subnets_of_namespace, with_vpc
+from ovnloom.plugins.subnet.candidates import bound_subnets, subnets_of_namespace, with_switch, with_vpc
 from ovnloom.plugins.subnet.chassis import requested_chassis
 from ovnloom.plugins.subnet.fields import FIELDS
 from ovnloom.plugins.subnet.kubevirt import INSTANCES, MIGRATION_JOB, MIGRATIONS, VIRTUAL_MACHINES, Instance, VirtualMachine
@@ -172,7 +172,9 @@ class SubnetPlugin(Plugin):
 
     @hookimpl
     def address_candidates(self, obj: Object, subnets: Sequence[str], view: View, request: AddressRequest) -> Sequence[str] | None:
-        return with_vpc(subnets, obj, view, self.cluster.router) if isinstance(obj, Pod) else None
+        if not isinstance(obj, Pod):
+            return None
+        return with_vpc(with_switch(subnets, request.provider, view), obj, view, self.cluster.router)
 
     @hookimpl
     def desired_state(self, obj: Object, view: View) -> Iterable[Contribution]:
@@ -290,7 +292,7 @@ class SubnetPlugin(Plugin):
         try:
             request = self._request(pod, view)
             if not request.recorded:
-                with_vpc(request.subnets, pod, view, self.cluster.router)
+                with_vpc(with_switch(request.subnets, request.provider, view), pod, view, self.cluster.router)
         except Invalid as invalid:
             if not isinstance(invalid.message, NotYet):
                 raise
@@ -423,6 +425,7 @@ class SubnetPlugin(Plugin):
         """Raises ``Invalid`` if *pod*, as ``pod_in_network`` returns it, should not start there; warns about what is wrong with one that
         runs.
         """
+        with_switch((lease.subnet,), lease.provider, view)  # another plugin may have chosen it
         for message in ignored_changes(pod, lease):
             view.warn(message, INVALID_NETWORK)
         if message := networks.unreachable_pods(subnet, pod.spec.node_name, view):

@@ -4,10 +4,10 @@ from __future__ import annotations
 
 import pytest
 
-from ovnloom.agent.attachment import PublishedAttachment
+from ovnloom.agent.attachment import PublishedAttachment, attachment_of
 from ovnloom.core.kube.kinds import Ip, Pod
 from ovnloom.core.kube.resource import Metadata, OwnerReference
-from ovnloom.core.names import IP_ADDRESS, MACHINE_PODS, OWNER_UID
+from ovnloom.core.names import IP_ADDRESS, MACHINE_PODS, NETWORKS, OWNER_UID
 
 
 def test_the_addresses_of_a_running_pod_are_those_that_it_started_with() -> None:
@@ -15,6 +15,14 @@ def test_the_addresses_of_a_running_pod_are_those_that_it_started_with() -> None
     believed = written.with_addresses("10.16.0.5").pod.metadata.annotations
     assert believed == {IP_ADDRESS: "10.16.0.5", "a": "b"}
     assert written.with_addresses("") is written, "a port of an earlier version says nothing"
+
+
+@pytest.mark.parametrize("provider", ["blue.d.ovn", "blue.d"])
+def test_a_second_interface_never_gets_the_addresses_of_the_first(provider: str) -> None:
+    """It waits for its own."""
+    annotations = {NETWORKS: "blue@net1,blue@net2", f"{provider}.kubernetes.io/allocated": "true"}
+    pod = Pod(metadata=Metadata(name="web", namespace="d", annotations=annotations))
+    assert [attachment_of(pod, provider, name).provider for name in ("net1", "net2")] == [provider, f"{provider}.net2"]
 
 
 @pytest.mark.parametrize(("pods", "confirmed"), [("source,target", True), ("source", None), ("", None), (None, True)])

@@ -73,6 +73,13 @@ def southbound(**changed: Any) -> ClusterState:
     return replace(CLUSTER, southbound=replace(SB, **changed))
 
 
+def refused_by_multus(cause: str) -> pod.Facts:
+    """As its daemon says it."""
+    request, config = f'ContainerID:"{"a" * 64}" IfName:"eth0"', '{"cniVersion":"0.3.1","type":"multus-shim"}' * 12
+    message = f"CNI request failed with status 400: '{request} ERRORED: error adding container: {cause}\n': StdinData: {config}"
+    return pod.Facts(ROUTED, FINDINGS, southbound(**UNBOUND), [Event(reason="FailedCreatePodSandBox", message=message)])
+
+
 def lease(**changed: Any) -> ClusterState:
     return replace(CLUSTER, lease=Lease(spec=msgspec.structs.replace(LEASE.spec, **changed)))
 
@@ -207,6 +214,12 @@ CASES: dict[str, tuple[pod.Facts, str, str]] = {
         "bound",
         "the CNI configuration or the plugin is missing there",
     ),
+    "program of another network missing": (
+        refused_by_multus('failed to find plugin "sriov" in path [/opt/cni/bin]'),
+        "bound",
+        "the CNI program sriov is not in /opt/cni/bin; install it there",
+    ),
+    "refused behind Multus": (refused_by_multus("Link not found"), "bound", "the kubelet says: error adding container: Link not found"),
     "bound elsewhere": (
         pod.Facts(ROUTED, FINDINGS, southbound(chassis=(CHASSIS, OTHER), bindings={"web.shop": Binding("web.shop", "c2", up=True)})),
         "bound",

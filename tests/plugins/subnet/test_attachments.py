@@ -12,7 +12,8 @@ from typing import Any
 import msgspec
 import pytest
 
-from ovnloom.core.names import DEFAULT_NETWORK, NETWORKS
+from ovnloom.core.attachments import interfaces_of
+from ovnloom.core.names import DEFAULT_NETWORK, NETWORKS, port_of
 from ovnloom.core.testing import FakeCluster, node, pod
 from ovnloom.plugins.node.plugin import NodePlugin
 from ovnloom.plugins.subnet.plugin import SubnetPlugin
@@ -174,7 +175,7 @@ def test_interfaces_beside_a_first_one_in_another_network_stay_as_well(blue: Fak
             "annotation k8s.v1.cni.cncf.io/networks: 'a/b/c' is not a list of networks; write it like default/blue,default/green@net2",
         ),
         ('[{"names": 1}]', "is not a list of networks: Object missing required field `name` - at `$[0]`; write it like"),
-        ("blue,blue", "names default/blue twice; name the interfaces"),
+        ("blue@net2,blue", "the name net2 of an interface in default/blue is taken; choose another"),
         ("blue@net1,blue@net_2", "'net_2' is not a valid interface name; write letters, digits and '-' only, at most 15"),
         ("lonely", "network default/lonely: there is no Subnet with spec.provider: lonely.default.ovn; create one"),
         ("strange", "NetworkAttachmentDefinition default/strange: spec.config: provider is 'blue.default.ovn'; write strange.default.ovn"),
@@ -274,6 +275,84 @@ def test_another_cni_plugin_in_a_list(world: FakeCluster) -> None:
     world.apply(in_networks("web", "lan,own"))
     assert world.get(IPS, "web.default.lan.default").spec.ip_address == "172.20.0.2"
     assert ports(world) == {"web.default"} and "lan" not in world.rows("Logical_Switch") and not messages(world)
+
+
+@pytest.fixture
+def lan(blue: FakeCluster) -> FakeCluster:
+    """With a network of macvlan, too. Its Subnet lists the Namespace."""
+    macvlan = {"type": "macvlan", "ipam": {"type": "kube-ovn", "provider": "lan.default"}}
+    blue.apply(network("lan", macvlan), subnet("lan", "172.20.0.0/24", "lan.default", namespaces=["default"]))
+    return blue
+
+
+def addresses(cluster: FakeCluster, name: str = "web") -> dict[str, str]:
+    """By interface."""
+    held = cluster.get(PODS, name, "default")
+    return {
+        interface: cluster.get(IPS, port_of(held.metadata, provider)).spec.ip_address for interface, provider in interfaces_of(held).items()
+    }
+
+
+@pytest.mark.parametrize("networks", ["blue,blue", "lan,lan", "lan@net1,lan@net2", "lan@net1,lan"])
+def test_each_interface_in_one_network_has_its_own_address(lan: FakeCluster, networks: str) -> None:
+    lan.apply(in_networks("web", networks))
+    held = addresses(lan)
+    assert held.keys() == {"eth0", "net1", "net2"} and len({*held.values()}) == 3 and not messages(lan)
+    again = lan.restarted()
+    assert not again.writes
+    again.apply(in_networks("web", networks.partition(",")[0]))
+    assert addresses(again)["net1"] == held["net1"]
+
+
+def test_a_further_interface_in_the_network_of_eth0(blue: FakeCluster) -> None:
+    blue.apply(pod("web", annotations={DEFAULT_NETWORK: "default/blue", NETWORKS: "blue"}))
+    assert addresses(blue) == {"eth0": "10.91.0.2", "net1": "10.91.0.3"}
+
+
+@pytest.mark.parametrize("networks", ["lan", "lan@m1,lan@m2"])
+@pytest.mark.parametrize("left", [{}, {NETWORKS: "blue"}])
+def test_the_address_of_a_macvlan_stays_with_its_pod(lan: FakeCluster, networks: str, left: dict[str, str]) -> None:
+    """The interface stays in the pod, whatever the annotation says."""
+    lan.apply(in_networks("web", networks))
+    lan.apply(pod("web", annotations=left))
+    lan = lan.restarted()
+    assert not lan.writes and not messages(lan)
+    lan.apply(in_networks("db", "lan", **{"lan.default.kubernetes.io/ip_address": "172.20.0.2"}))
+    assert "net1" not in addresses(lan, "db")
+    lan.delete(PODS, "web", "default")
+    assert addresses(lan, "db")["net1"] == "172.20.0.2" and lan.engine.ipam.count("lan") == 1
+
+
+def test_annotations_alone_keep_no_address(lan: FakeCluster) -> None:
+    lan.apply(pod("web", annotations={"lan.default.kubernetes.io/allocated": "true"}))
+    assert lan.engine.ipam.count("lan") == 0
+
+
+def test_a_subnet_of_another_plugin_gives_no_port(lan: FakeCluster) -> None:
+    lan.apply(pod("plain"))
+    assert lan.get(IPS, "plain.default").spec.subnet == "ovn-default"
+    expected = "Subnet lan only has addresses for interfaces of another CNI plugin"
+    first = pod("web", annotations={"ovn.kubernetes.io/logical_switch": "lan"})
+    assert expected in lan.review(first).warnings[0]
+    lan.apply(first, in_networks("db", "blue", **{"blue.default.ovn.kubernetes.io/logical_switch": "lan"}))
+    assert expected in messages(lan)[0] and expected in messages(lan, "db")[0]
+    assert ports(lan) == {"plain.default", "db.default"} and lan.engine.ipam.count("lan") == 0
+
+
+def test_a_default_network_without_a_namespace_is_in_that_of_multus(blue: FakeCluster) -> None:
+    blue.apply(network("blue", namespace="kube-system"), subnet("red", "10.93.0.0/24", "blue.kube-system.ovn"))
+    blue.apply(pod("web", annotations={DEFAULT_NETWORK: "blue", NETWORKS: "blue"}))
+    assert addresses(blue) == {"eth0": "10.93.0.2", "net1": "10.91.0.2"}
+    for name in ("default/blue", "blue"):  # a pod that runs stays where it is
+        blue.apply(pod("db", annotations={DEFAULT_NETWORK: name}))
+        assert addresses(blue, "db") == {"eth0": "10.91.0.3"}
+
+
+@pytest.mark.parametrize("mac", ["DE-AD-00-00-BE-AF", "dead.0000.beaf"])
+def test_a_mac_address_in_any_form_that_multus_takes(blue: FakeCluster, mac: str) -> None:
+    blue.apply(in_networks("web", json.dumps([{"name": "blue", "mac": mac}])))
+    assert blue.rows("Logical_Switch_Port")["web.default.blue.default.ovn"]["addresses"] == {"de:ad:00:00:be:af 10.91.0.2"}
+    assert not messages(blue)
 
 
 def test_subnets_outside_of_ovn_may_have_addresses_of_a_vpc(world: FakeCluster) -> None:
