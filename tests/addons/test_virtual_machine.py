@@ -31,7 +31,7 @@ from ovnloom.sdk.names import ANNOTATION, IP_ADDRESS, LOGICAL_SWITCH, MACHINE_PO
 from tests.addons.helpers import applied, custom
 from tests.e2e.api import Json
 from tests.e2e.cluster import AGNHOST, SYSTEM, Cluster, Pod, ping, pod_spec, subnet_spec
-from tests.e2e.interfaces import NAMESPACE, neighbours, plug
+from tests.e2e.interfaces import NAMESPACE, hot_plug, neighbours, plug
 from tests.functional.kubevirt import crds, qemu
 from tests.functional.kubevirt.cluster import Cluster as TwoNodes
 from tests.functional.kubevirt.cluster import RunningPod
@@ -108,7 +108,7 @@ class Machine:
         """As with the Dynamic Networks Controller of Multus."""
         self.set_networks(*self.networks, network)
         self._patch(self._manifest(self.pod), {"metadata": {"annotations": self._selection()}})
-        plug(self.cluster, self.pod, kubevirt.pod_interface(network), network)
+        hot_plug(self.cluster, self.pod, kubevirt.pod_interface(network), network)
 
     def begin_migration(self, node: str) -> Pod:
         """Returns the target pod."""

@@ -1,4 +1,4 @@
-"""Pods with several interfaces. For the further ones we call the CNI plugin, as Multus does for the networks of a pod's annotation."""
+"""Pods with several interfaces. Unless Multus runs (see ``multus.py``), we call the CNI plugin for the further ones as it would."""
 
 from __future__ import annotations
 
@@ -7,40 +7,46 @@ from collections.abc import Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from dataclasses import dataclass
 
-from tests.e2e.cluster import TOOLS, Cluster, Json, Pod, crd_spec, namespace_spec, ping, pod_spec, subnet_spec
+from tests.e2e.cluster import TOOLS, Cluster, Json, Pod, namespace_spec, ping, pod_spec, subnet_spec
+from tests.e2e.multus import GROUP, KIND, PLURAL, PROGRAM, multus
 
 NAMESPACE = "e2e-interfaces"
 INTERFACES = {"net1": ("blue", "10.221.1.0/24", "fd00:221:1::/112"), "net2": ("green", "10.221.2.0/24", "fd00:221:2::/112")}
-GROUP, PLURAL, KIND = "k8s.cni.cncf.io", "network-attachment-definitions", "NetworkAttachmentDefinition"
 OF_SANDBOX = ["ctr", "-n", "k8s.io", "containers"]
 
 
-def network_config(network: str) -> Json:
-    return {"cniVersion": "1.0.0", "name": network, "type": "kube-ovn", "provider": f"{network}.{NAMESPACE}.ovn"}
+def definition(network: str, namespace: str = NAMESPACE, **settings: object) -> Json:
+    """A NetworkAttachmentDefinition. Without *settings* of another CNI plugin, its provider is ``NETWORK.NAMESPACE.ovn``."""
+    config = {"cniVersion": "1.0.0", "name": network, **(settings or {"type": "kube-ovn", "provider": f"{network}.{namespace}.ovn"})}
+    metadata = {"name": network, "namespace": namespace}
+    return {"apiVersion": f"{GROUP}/v1", "kind": KIND, "metadata": metadata, "spec": {"config": json.dumps(config)}}
 
 
 @contextmanager
-def _networks(cluster: Cluster) -> Iterator[None]:
-    """The kind that Multus brings, a network of it for each further interface, and their Subnets."""
-    cluster.create(crd_spec(GROUP, "v1", KIND, PLURAL, "Namespaced"), namespace_spec(NAMESPACE))
-    for network, *blocks in INTERFACES.values():
-        metadata = {"name": network, "namespace": NAMESPACE}
-        definition = {
-            "apiVersion": f"{GROUP}/v1",
-            "kind": KIND,
-            "metadata": metadata,
-            "spec": {"config": json.dumps(network_config(network))},
-        }
-        cidr = ",".join(block for block in blocks if ("6" if ":" in block else "4") in cluster.families)
-        cluster.create(definition, subnet_spec(f"e2e-{network}", cidr, provider=f"{network}.{NAMESPACE}.ovn"))
-    yield
-    cluster.delete("namespace", NAMESPACE)
-    cluster.delete("subnet", *(f"e2e-{network}" for network, *_ in INTERFACES.values()))
-    cluster.delete("crd", f"{PLURAL}.{GROUP}")
+def networks(cluster: Cluster) -> Iterator[None]:
+    """The Namespace, a network for each of ``INTERFACES``, and their Subnets."""
+    with multus(cluster):
+        cluster.create(namespace_spec(NAMESPACE))
+        for network, *blocks in INTERFACES.values():
+            cidr = ",".join(block for block in blocks if ("6" if ":" in block else "4") in cluster.families)
+            cluster.create(definition(network), subnet_spec(f"e2e-{network}", cidr, provider=f"{network}.{NAMESPACE}.ovn"))
+        yield
+        cluster.delete("namespace", NAMESPACE)
+        cluster.delete("subnet", *(f"e2e-{network}" for network, *_ in INTERFACES.values()))
 
 
 def plug(cluster: Cluster, pod: Pod, interface: str, network: str) -> None:
-    """ADD, by the container runtime's id of the pod and its network namespace."""
+    """Makes an interface that *pod* has asked for from its start. With Multus, checks that Multus has made it."""
+    if not PROGRAM:
+        hot_plug(cluster, pod, interface, network)
+        return
+    made = json.loads(cluster.get("pod", pod.name, pod.namespace)["metadata"]["annotations"]["k8s.v1.cni.cncf.io/network-status"])
+    assert (f"{pod.namespace}/{network}", interface) in [(entry["name"], entry.get("interface")) for entry in made], made
+
+
+def hot_plug(cluster: Cluster, pod: Pod, interface: str, network: str) -> None:
+    """ADD, by the container runtime's id of the pod and its network namespace. *network* is in the Namespace of *pod*."""
+    config = cluster.get(PLURAL, network, pod.namespace)["spec"]["config"]
     selection = f'labels."io.kubernetes.pod.uid"=="{pod.uid}",labels."io.cri-containerd.kind"==sandbox'
     container = cluster.on(pod.node, *OF_SANDBOX, "list", "-q", selection).strip()
     namespaces = json.loads(cluster.on(pod.node, *OF_SANDBOX, "info", container))["Spec"]["linux"]["namespaces"]
@@ -52,8 +58,8 @@ def plug(cluster: Cluster, pod: Pod, interface: str, network: str) -> None:
         "CNI_ARGS": f"IgnoreUnknown=1;K8S_POD_NAMESPACE={pod.namespace};K8S_POD_NAME={pod.name};K8S_POD_UID={pod.uid}",
         "CNI_PATH": "/opt/cni/bin",
     }
-    words = ["env", *(f"{key}={value}" for key, value in env.items()), "/opt/cni/bin/kube-ovn"]
-    cluster.on(pod.node, *words, stdin=json.dumps(network_config(network)))
+    words = ["env", *(f"{key}={value}" for key, value in env.items()), f"/opt/cni/bin/{json.loads(config)['type']}"]
+    cluster.on(pod.node, *words, stdin=config)
 
 
 @dataclass(frozen=True, slots=True)
@@ -77,7 +83,7 @@ def neighbours(cluster: Cluster) -> Iterator[Neighbours]:
     """On node1 and node2."""
     notes = {"k8s.v1.cni.cncf.io/networks": ",".join(network for network, *_ in INTERFACES.values())}
     wait = ("sleep", "infinity")
-    with _networks(cluster):
+    with networks(cluster):
         specs = [
             pod_spec(NAMESPACE, name, node=node, image=TOOLS, command=wait, notes=notes) for name, node in (("a", "node1"), ("b", "node2"))
         ]

@@ -22,8 +22,9 @@ from ovnloom.sandbox.command import CommandFailed, run
 from ovnloom.sandbox.images import SUITE
 from ovnloom.sandbox.plan import GATEWAY, OUTSIDE, VLANS, bracketed
 from ovnloom.sandbox.ready import TooLate
-from tests.e2e.cluster import AGNHOST, PORT, TOOLS, Cluster, Json, Pod, crd_spec, curl, namespace_spec, ping, pod_spec, subnet_spec
-from tests.e2e.interfaces import GROUP, KIND, NAMESPACE, PLURAL, network_config, plug
+from tests.e2e.cluster import AGNHOST, PORT, TOOLS, Cluster, Json, Pod, curl, namespace_spec, ping, pod_spec, subnet_spec
+from tests.e2e.interfaces import NAMESPACE, definition, plug
+from tests.e2e.multus import multus
 from tests.e2e.stream import Stream
 from tests.e2e.test_rates import annotate, notes
 from tests.e2e.test_tenants import FRAMES
@@ -167,10 +168,6 @@ def namespaced(api_version: str, kind: str, name: str, **spec: object) -> Json:
     return {"apiVersion": api_version, "kind": kind, "metadata": {"name": name, "namespace": NAMESPACE}, "spec": spec}
 
 
-def attachment(name: str) -> Json:
-    return namespaced(f"{GROUP}/v1", KIND, name, config=json.dumps(network_config(name)))
-
-
 def only(node: str) -> Json:
     return {"matchLabels": {"kubernetes.io/hostname": node}}
 
@@ -189,7 +186,8 @@ class Pods:
 def pods(cluster: Cluster) -> Iterator[Pods]:
     with ExitStack() as cleanup:
         site = Site(cluster, cleanup)
-        site.create(crd_spec(GROUP, "v1", KIND, PLURAL, "Namespaced"), custom("ProviderNetwork", NETWORK, defaultInterface="eth2"))
+        cleanup.enter_context(multus(cluster))
+        site.create(custom("ProviderNetwork", NETWORK, defaultInterface="eth2"))
         for name, host in ((OFFICE, OFFICE_HOST), (SHOP, SHOP_HOST)):
             site.create(custom("Vlan", name, id=VLANS[host], provider=NETWORK), site.subnet(name, host, namespaces=[NAMESPACE]))
         site.create(namespace_spec(NAMESPACE))
@@ -288,7 +286,7 @@ def test_a_fixed_address_moves_with_its_pod(site: Site) -> None:
 
 
 def test_a_second_interface(site: Site, pods: Pods) -> None:
-    site.create(attachment("shop"))
+    site.create(definition("shop"))
     spec, prefix = web("two", "ovn-default"), f"shop.{NAMESPACE}.ovn.kubernetes.io/"
     spec["metadata"]["annotations"] |= {"k8s.v1.cni.cncf.io/networks": "shop", f"{prefix}logical_switch": SHOP}
     pod = site.start(spec)
@@ -365,7 +363,7 @@ def test_a_pod_sends_to_the_wire_only_as_itself(site: Site, pods: Pods) -> None:
 
 def test_a_pod_with_a_mac_only_gets_a_lease_from_the_wire(site: Site, tmp_path: Path) -> None:
     [leased, *_], [host, *_] = site.addresses(SHOP_HOST, 200), site.addresses(SHOP_HOST)
-    site.create(attachment("bare"), custom("Subnet", "e2e-bare", vlan=SHOP, provider=f"bare.{NAMESPACE}.ovn"))
+    site.create(definition("bare"), custom("Subnet", "e2e-bare", vlan=SHOP, provider=f"bare.{NAMESPACE}.ovn"))
     annotations = notes(logical_switch="ovn-default") | {"k8s.v1.cni.cncf.io/networks": "bare"}
     spec = pod_spec(NAMESPACE, "client", node="node2", image=BUSYBOX, command=("sleep", "3600"), notes=annotations)
     spec["spec"]["containers"][0]["securityContext"] = {"capabilities": {"add": ["NET_ADMIN", "NET_RAW"]}}
