@@ -90,6 +90,7 @@ MODULES = {
     "Pods in several networks: `ovnloom.sdk.attachments`": "attachments",
     "Deployments that a plugin makes: `ovnloom.sdk.workloads`": "workloads",
     "The static routes of a Vpc: `ovnloom.sdk.routes`": "routes",
+    "Replies that go back the way the request came: `ovnloom.sdk.replies`": "replies",
     "Label selectors: `ovnloom.sdk.selectors`": "selectors",
     "Clusters whose users distrust each other: `ovnloom.sdk.tenants`": "tenants",
     "OVN's databases in a worker: `ovnloom.sdk.ovn`": "ovn",

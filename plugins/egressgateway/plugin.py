@@ -46,6 +46,7 @@ from ovnloom.sdk import (
     pod_config,
 )
 from ovnloom.sdk.names import APPLIED_SPEC, CONFIGURED_BY
+from ovnloom.sdk.replies import return_paths
 from ovnloom.sdk.workloads import DEPLOYMENTS
 
 
@@ -88,6 +89,7 @@ class EgressGatewayPlugin(Plugin):
         yield from self._pod_configs(setup, view)
         replicas = replicas_of(setup, view, self.cluster)
         yield from rows.rows(setup, replicas, view, in_default_vpc=setup.vpc == self.cluster.router, made_by_kube_ovn=made_by_kube_ovn)
+        yield from return_paths(rows.source_subnets(setup, view), view, self.cluster)
         yield from bfd.rows(setup, [session for replica in replicas for session in replica.sessions])
 
     @hookimpl

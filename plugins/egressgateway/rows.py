@@ -9,7 +9,7 @@ from typing import NamedTuple
 from ovnloom.plugins.egressgateway.decision import Setup
 from ovnloom.plugins.egressgateway.replicas import Replica, active_replicas
 from ovnloom.plugins.egressgateway.tenancy import selects_namespace
-from ovnloom.sdk import NODES, Row, RowKey, Value, View, net, reserve_priority
+from ovnloom.sdk import NODES, SUBNETS, Row, RowKey, Subnet, Value, View, net, reserve_priority
 from ovnloom.sdk.names import DEFAULT_PROVIDER, localnet_port
 
 POLICY = "Logical_Router_Policy"
@@ -77,6 +77,13 @@ def selector_sets(setup: Setup, view: View) -> list[str]:
     return sorted(set(names))
 
 
+def source_subnets(setup: Setup, view: View) -> Iterable[Subnet]:
+    """The Subnets in which the gateway may carry the traffic of a Pod."""
+    if setup.spec.selectors:
+        return view.select(SUBNETS, "vpc", setup.vpc)
+    return view.overlapping_subnets(setup.vpc, (*setup.translated, *setup.routed))
+
+
 def _policies(setup: Setup, family: int, match: str, priorities: Priorities, replicas: Sequence[Replica]) -> Iterator[Row]:
     if setup.spec.bfd.enabled:
         yield _policy(setup, family, priorities.drop, match, ())
@@ -133,6 +140,9 @@ def _stateless_acls(setup: Setup, family: int, replicas: Sequence[Replica]) -> I
             matches += [
                 ("from-lport", f'inport == "{localnet}" && eth.dst == {{{macs}}} && {received}'),
                 ("to-lport", f'outport == "{localnet}" && eth.src == {{{macs}}} && {sent}'),
+                # between a Pod on the VLAN and a replica on another node, at the Pod's node
+                ("from-lport", f'inport == "{localnet}" && eth.src == {{{macs}}} && {sent}'),
+                ("to-lport", f'outport == "{localnet}" && eth.dst == {{{macs}}} && {received}'),
             ]
         acls = leases[0].switch.column("acls")
         for direction, match in matches:

@@ -37,7 +37,7 @@ def status(
         "labelSelector": ",".join(f"{key}={value}" for key, value in gateway.labels.items()),
         "internalIPs": [replica.internal.text for replica in running],
         "externalIPs": [replica.external.text for replica in running],
-        "workload": {**workload, "nodes": [replica.node for replica in running]}
+        "workload": {**workload, "nodes": list(dict.fromkeys(replica.node for replica in running))}
         if existing and deployment.belongs_to(existing, gateway)
         else None,
         "conditions": [ready],

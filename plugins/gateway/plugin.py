@@ -37,6 +37,7 @@ from ovnloom.sdk import (
 )
 from ovnloom.sdk.names import CHASSIS, ROUTED
 from ovnloom.sdk.ovn import southbound_of_environment
+from ovnloom.sdk.replies import return_paths
 
 EGRESS_PRIORITY = reserve_priority("Logical_Router_Policy", 29000, "the way out of the cluster")  # the plugin node has the same
 TO_HOSTS_PRIORITY = reserve_priority("Logical_Router_Policy", 29405, "to hosts on a VLAN, from pods that leave by chosen nodes")
@@ -152,6 +153,7 @@ class GatewayPlugin(Plugin):
         gateways = self._gateways(subnet, view)
         if not gateways:  # none is there, or has its address yet
             return
+        yield from return_paths([subnet], view, self.cluster)
         ways = rows.WaysOut(self.cluster.router, EGRESS_PRIORITY, TO_HOSTS_PRIORITY, view.interconnected_blocks(self.cluster.router))
         if not model.has_several(subnet):
             yield from rows.via_gateway(subnet, gateways[0], ways)
@@ -197,6 +199,7 @@ class GatewayPlugin(Plugin):
                 raise  # it does not start
             view.warn(f"{taken}. Until then nothing that the pod sends leaves the cluster", taken.reason)
             hops = dict.fromkeys(annotated_next_hops(pod), "")
+        yield from return_paths([subnet] if hops else (), view, self.cluster)
         for family, hop in hops.items():
             from_pod = f"ip{family}.src == {lease.v4 if family == 4 else lease.v6}"
             yield rows.via_router(from_pod, hop, lease.subnet, vpc, POD_EGRESS_PRIORITY)

@@ -9,7 +9,16 @@ from hashlib import sha256
 import msgspec
 
 from ovnloom.plugins.natgateway import bgp
-from ovnloom.plugins.natgateway.entries import EIP_PREFIX, GATEWAY_ENTRY, EipEntry, GatewayEntry, Limit, NatTables, RuleEntry
+from ovnloom.plugins.natgateway.entries import (
+    EIP_PREFIX,
+    GATEWAY_ENTRY,
+    ROUTED_REQUEST_TTL,
+    EipEntry,
+    GatewayEntry,
+    Limit,
+    NatTables,
+    RuleEntry,
+)
 from ovnloom.plugins.natgateway.model import EXTERNAL, INTERNAL, family_of
 from ovnloom.plugins.natgateway.settings import NatGatewayConfig
 from ovnloom.sdk import Plugin, hookimpl, net
@@ -51,6 +60,7 @@ class NatGatewayAgent(Plugin):
             yield value if route.destination.endswith("/0") else ForEntry(GATEWAY_ENTRY, value)  # no rule works without the way out
         yield from _destination_nat(tables)
         yield from _source_nat(tables)
+        yield _routed_requests(gateway)
         yield from _filter() if gateway.filtered else ()
         yield from _rate_limits({**{name: eip.limits for name, eip in eips.items()}, GATEWAY_ENTRY: gateway.limits})
         if gateway.active:
@@ -123,6 +133,15 @@ def _source_nat(tables: NatTables) -> Iterator[PodNetworkState | ForEntry]:
         yield NftMap(f"snat{family}_{prefix}", f"ipv{family}_addr : ipv{family}_addr", interval=True)
         rules.append(f"{_OUTBOUND} snat {_NFT_FAMILIES[family]} to {_NFT_FAMILIES[family]} saddr map @snat{family}_{prefix}")
     yield NftChain("outbound", tuple(rules), _SNAT_HOOK)
+
+
+def _routed_requests(gateway: GatewayEntry) -> NftChain:
+    """Lets the switch of another Subnet see that a connection comes through the gateway (``replies.py``)."""
+    rules = []
+    for router in sorted({route.gateway for route in gateway.routes if route.link == INTERNAL and route.gateway}):
+        ip, field = ("ip", "ttl") if family_of(router) == 4 else ("ip6", "hoplimit")
+        rules.append(f"ct state new ct status dnat rt {ip} nexthop {router} {ip} {field} set {ROUTED_REQUEST_TTL}")
+    return NftChain("routed_requests", tuple(rules), "type filter hook postrouting priority mangle")
 
 
 def _filter() -> Iterator[NftChain]:

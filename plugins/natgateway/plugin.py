@@ -7,7 +7,7 @@ from dataclasses import replace
 
 import msgspec
 
-from ovnloom.plugins.natgateway import config, eips, explain, gateways, pod_configs, qos, replicas, rows, statuses, workload
+from ovnloom.plugins.natgateway import config, eips, explain, gateways, pod_configs, qos, replicas, replies, rows, statuses, workload
 from ovnloom.plugins.natgateway.config import CONFIG_MAPS, ConfigMap
 from ovnloom.plugins.natgateway.decision import Conflict, Waiting, decide
 from ovnloom.plugins.natgateway.model import (
@@ -207,6 +207,8 @@ class NatGatewayPlugin(Plugin):
             yield from pod_configs.of_replicas(self, gateway, pods, common, view)
         yield from rows.policies(gateway, pods[0] if pods else None, view)
         yield from rows.external_subnet_policies(gateway, pods[0] if pods else None, view)
+        yield from replies.past_the_gateway(gateway, view, self.cluster)
+        yield from replies.through_the_gateway(gateway, pods, view)
         yield from rows.monitor(gateway, pods, view) if spec.replicated else ()
 
     def _eip(self, eip: IptablesEIP, view: View) -> Iterator[Contribution]:

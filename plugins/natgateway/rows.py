@@ -26,6 +26,11 @@ def internal_blocks(gateway: Gateway, view: View) -> list[net.Network]:
     return sorted({*(block for subnet in subnets for block in subnet.blocks), *map(block_of, gateway.spec.internal_cidrs)})
 
 
+def set_prefix(gateway: Gateway) -> str:
+    """How the names of the gateway's address sets begin. OVN allows no ``-`` in them."""
+    return f"vpc_nat_gw.{sha256(gateway.name.encode()).hexdigest()[:12]}"
+
+
 def policies(gateway: Gateway, active: Replica | None, view: View) -> Iterator[Row]:
     parent = RowKey("Logical_Router", gateway.spec.vpc).column("policies")
     next_hops = {family_of(address): address for address in active.lease.addresses} if active and active.lease else {}
@@ -56,7 +61,7 @@ def external_subnet_policies(gateway: Gateway, active: Replica | None, view: Vie
     }
     internal = {address for _, mapping in rules_of_gateway(gateway.name, view) for address in mapping.internal}
     eips = {address for eip in view.scan(EIPS, "gateway", gateway.name) for address in eip.addresses}
-    prefix = f"vpc_nat_gw.{sha256(gateway.name.encode()).hexdigest()[:12]}"  # OVN allows no ``-`` in the name of a set
+    prefix = set_prefix(gateway)
     for block in gateway.external.blocks:
         family = block.version
         next_hops = own & {str(net.address(route.next_hop_ip)) for route in static_routes(vpc, view) if _applies_to(route, block)}

@@ -31,6 +31,7 @@ from ovnloom.sdk import (
 )
 from ovnloom.sdk.names import ALLOCATED, CHASSIS, IP_ADDRESS, MAC_ADDRESS
 from ovnloom.sdk.ovn import southbound_of_environment
+from ovnloom.sdk.replies import marked_requests
 
 TO_NODES_PRIORITY = reserve_priority("Logical_Router_Policy", 30000, "traffic to nodes")
 RETURN_PRIORITY = reserve_priority("Logical_Router_Policy", 30100, "answers to the node that a connection came by")
@@ -96,6 +97,7 @@ class NodePlugin(Plugin):
                 FURTHER_ADDRESSES_PRIORITY,
                 bound=self._has_agent(obj),
             )
+            yield from marked_requests(subnet, lease.port, group, view)
             yield rows.node_annotations(obj, lease, subnet)
             owner: Mapping[str, object] = {"apiVersion": "v1", "kind": "Node", "name": name, "uid": obj.metadata.uid}
             yield ip_object(lease, pod=name, namespace="", node=name, owners=(owner,))

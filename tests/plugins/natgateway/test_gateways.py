@@ -178,7 +178,7 @@ def test_the_pods_that_kube_ovn_made_keep_their_addresses_and_get_the_rules() ->
     assert not [write for write in cluster.writes if write.key.resource == STATEFUL_SETS.resource]
     assert cluster.get(PODS, POD, SYSTEM).metadata.annotations[CONFIGURED_BY] == "natgateway"
     assert elements(cluster) == {"snat4_16 10.0.0.0/16 -> 198.51.100.2"} and not problem(cluster, SNAT_RULES, "all")
-    assert not [value for value in state(cluster) if isinstance(value, NftChain) and "filter" in value.hook], "it forwards as before"
+    assert not [value for value in state(cluster) if isinstance(value, NftChain) and "drop" in str(value.rules)], "it forwards as before"
     cluster.delete(STATEFUL_SETS, WORKLOAD, SYSTEM)
     assert workloads(cluster) == [f"StatefulSet {SYSTEM}/{WORKLOAD}"] and written(cluster)["replicas"] == 1
 

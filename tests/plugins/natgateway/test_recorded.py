@@ -54,5 +54,6 @@ def test_scene(scene: str) -> None:
             {(row["priority"], row["match"], row["action"]) for row in rows if "vpc-nat-gateway" in row.get("external_ids", {})}
             for rows in (cluster.rows("Logical_Router_Policy").values(), step["northbound"]["Logical_Router_Policy"])
         )
+        ours = {policy for policy in ours if not policy[1].startswith("pkt.mark")}  # Kube-OVN has none for replies
         assert ours == theirs or (not theirs and step.get("apply") and {action for *_, action in ours} == {"drop"}), "also before any Pod"
     assert not [key for kind in KINDS.values() for key in cluster.caches[kind.resource]]

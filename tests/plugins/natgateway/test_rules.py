@@ -176,7 +176,8 @@ def test_a_change_of_one_of_200_rules_changes_one_element(cluster: FakeCluster) 
     cluster.units.clear()
     apply(cluster, dnat("port80", "one", 80, "10.0.1.6"))
     assert len(before) == 200 and elements(cluster) - before == {"ports4 198.51.100.7 tcp 80 -> 10.0.1.6 8000"}
-    assert counts(cluster.writes) == {("status", DNAT_RULES.resource): 2, ("patch", POD_CONFIGS.resource): 1} and not cluster.units
+    assert counts(cluster.writes) == {("status", DNAT_RULES.resource): 2, ("patch", POD_CONFIGS.resource): 1}
+    assert [op.table for unit in cluster.units for op in unit.ops] == ["Address_Set"], "the new target, for its replies"
 
 
 @pytest.mark.parametrize("shared", [False, True])
