@@ -136,10 +136,10 @@ def check_port(rule: str, subnet: str) -> str:
 def targets(service: str, view: View, *, headless: bool = False) -> list[Target]:
     """Endpoints of *service* (``namespace/name``). Slices that are labelled headless count with *headless* only."""
     pieces = (p for p in view.select(ENDPOINT_SLICES, "service", service) if headless or HEADLESS not in p.metadata.labels)
-    return [target for piece in pieces for target in _targets(piece, view)]
+    return [target for piece in pieces for target in _targets(piece, view, of_rule=headless)]
 
 
-def _targets(piece: EndpointSlice, view: View) -> Iterator[Target]:
+def _targets(piece: EndpointSlice, view: View, *, of_rule: bool) -> Iterator[Target]:
     ports = {(p.name or "", p.protocol or "TCP"): p.port for p in piece.ports or () if p.port}
     for endpoint in piece.endpoints or ():
         for where in sloppy_addresses(endpoint.addresses[:1]):
@@ -147,8 +147,11 @@ def _targets(piece: EndpointSlice, view: View) -> Iterator[Target]:
                 state = endpoint.conditions
                 ready, draining = state.ready is not False, state.serving is not False and state.terminating is True
                 lease = _lease(endpoint, piece.metadata.namespace, where, view)
+                address = where
+                if lease is None and of_rule:
+                    lease, address = _further_address(endpoint, piece.metadata.namespace, where.version, view) or (None, where)
                 subnet = view.get(SUBNETS, lease.subnet) if lease else None
-                yield Target(where, ports, ready, draining, lease, subnet.spec.vpc if subnet else "", _hints(endpoint))
+                yield Target(address, ports, ready, draining, lease, subnet.spec.vpc if subnet else "", _hints(endpoint))
 
 
 def _hints(endpoint: Endpoint) -> Hints:
@@ -165,6 +168,14 @@ def _lease(endpoint: Endpoint, namespace: str, where: Address, view: View) -> Ad
     if lease is None and (pod := view.get(PODS, endpoint.target_ref.name, namespace)):  # a virtual machine's port has its own name
         lease = view.address_of(pod)
     return lease if lease and str(where) in lease.addresses else None
+
+
+def _further_address(endpoint: Endpoint, namespace: str, version: int, view: View) -> tuple[AddressLease, Address] | None:
+    """The first address in OVN of a pod whose ``eth0`` another CNI plugin has made. Kubernetes lists only that of ``eth0``."""
+    pod = view.get(PODS, endpoint.target_ref.name, namespace) if endpoint.target_ref and endpoint.target_ref.kind == "Pod" else None
+    leases = view.leases(pod) if pod and view.address_of(pod) is None else ()
+    held = ((lease, where) for lease in leases if lease.in_ovn for where in addresses_in(lease.addresses) if where.version == version)
+    return next(held, None)
 
 
 def vpc_of(annotations: Mapping[str, str], found: Iterable[Target], view: View, default: str) -> str:

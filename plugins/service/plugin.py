@@ -39,6 +39,8 @@ from ovnloom.sdk import (
 from ovnloom.sdk.names import LOGICAL_ROUTER, LOGICAL_SWITCH
 from ovnloom.sdk.tenants import NOT_ALLOWED
 
+OF_OTHER_PLUGIN = "Services are balanced by the CNI plugin that makes eth0 (cluster.nonPrimaryCni); for a Vpc, create a SwitchLBRule"
+
 
 class ServicePlugin(Plugin):
     name, requires, if_unsupported = "service", ("vpc", "subnet"), FIELDS
@@ -91,6 +93,9 @@ class ServicePlugin(Plugin):
                 yield from self._subnet(obj, view)
             case SwitchLbRule():
                 yield from self._rule(obj, view)
+            case Service() if self.cluster.non_primary_cni:
+                if obj.is_balanced and LOGICAL_ROUTER in obj.metadata.annotations:
+                    view.warn(f"annotation {LOGICAL_ROUTER}: {OF_OTHER_PLUGIN}", "NotSupported")
             case Service() if obj.is_balanced:
                 found = balancing.targets(model.service_name(obj.metadata), view)
                 vpc = balancing.vpc_of(permitted.allowed_annotations(obj, view, self.cluster), found, view, self.cluster.router)
@@ -132,6 +137,8 @@ class ServicePlugin(Plugin):
 
     @hookimpl
     def explain(self, obj: Object, view: View) -> Iterable[str]:
+        if isinstance(obj, Service) and obj.is_balanced and self.cluster.non_primary_cni:
+            return [OF_OTHER_PLUGIN]
         return facts(obj, view, self.cluster) if isinstance(obj, Service) else ()
 
     def _subnet(self, subnet: Subnet, view: View) -> Iterator[Contribution]:
@@ -152,6 +159,8 @@ class ServicePlugin(Plugin):
     def _rule(self, rule: SwitchLbRule, view: View) -> Iterator[Contribution]:
         name, vips = rule.metadata.name, len(rule.ports) * len(rule.addresses)
         found = balancing.within_limit(balancing.rule_targets(rule, view), vips, view)
+        if self.cluster.non_primary_cni and not rule.spec.endpoints:  # no switch leads to the addresses of the other CNI plugin
+            found = [target for target in found if target.lease]
         vpc = balancing.vpc_of(rule.metadata.annotations, found, view, self.cluster.router)
         leases = {s: lease for s in self._checked(rule, view) if (lease := view.lease(balancing.check_port(name, s)))}
         if balancing.has_namespace(rule, view):
