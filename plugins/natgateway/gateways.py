@@ -15,6 +15,7 @@ from ovnloom.plugins.natgateway.model import GATEWAYS, Bfd, GatewaySpec, VpcNatG
 from ovnloom.sdk import (
     IPS,
     NAMESPACES,
+    NETWORK_ATTACHMENT_DEFINITIONS,
     SUBNETS,
     AddressRequest,
     ClusterConfig,
@@ -30,7 +31,16 @@ from ovnloom.sdk import (
     tenants,
     why_no_pod_config,
 )
-from ovnloom.sdk.names import APPLIED_CIDR, APPLIED_SPEC, NO_ATTACHMENT, in_ovn, pod_port, port_without_pod, truncate_with_hash
+from ovnloom.sdk.names import (
+    APPLIED_CIDR,
+    APPLIED_SPEC,
+    DEFAULT_PROVIDER,
+    NO_ATTACHMENT,
+    in_ovn,
+    pod_port,
+    port_without_pod,
+    truncate_with_hash,
+)
 
 LONGEST_NAME = 52  # of a StatefulSet: name and revision hash together must fit into a label of its Pods
 VIA_VPC_ROUTER = ("", "gateway")  # next hops that stand for the Vpc's router
@@ -44,11 +54,12 @@ class AppliedSpec(Fields):
     workload_name: str
     node_selector: dict[str, str]
     external_link: ExternalLink
+    lan_provider: str = DEFAULT_PROVIDER
 
     @property
     def single_pod_port(self) -> str:
         """The port of the StatefulSet's Pod."""
-        return pod_port(self.spec.namespace, f"{self.workload_name}-0")
+        return pod_port(self.spec.namespace, f"{self.workload_name}-0", self.lan_provider)
 
 
 class Gateway(NamedTuple):
@@ -87,10 +98,11 @@ def resolve(obj: VpcNatGateway, view: View, cluster: ClusterConfig) -> Resolved:
         errors = [*_lan_ip_conflicts(obj, spec, applied, view)]
     if not errors:
         link = external.link_to(view.get(SUBNETS, spec.external_subnet) or Subnet(), view)
+        provider = (view.get(SUBNETS, spec.subnet) or Subnet()).spec.provider or DEFAULT_PROVIDER
         name = obj.metadata.name  # a StatefulSet may have no dot in its name
         workload_name = f"{settings.prefix}-{name}" if spec.replicated else port_without_pod(settings.prefix, name)
         workload_name = truncate_with_hash(workload_name, LONGEST_NAME)
-        applied = AppliedSpec(spec, workload_name, {**settings.node_selector, **config.labels_in(spec.selector)}, link)
+        applied = AppliedSpec(spec, workload_name, {**settings.node_selector, **config.labels_in(spec.selector)}, link, provider)
     if applied is None:
         return Resolved(None, errors)
     lan, outside = _applied_subnet(applied.spec.subnet, view), _applied_subnet(applied.spec.external_subnet, view)
@@ -179,8 +191,17 @@ def _lan_problems(spec: GatewaySpec, lan: Subnet, view: View, cluster: ClusterCo
     name = lan.metadata.name
     if (vpc := lan.spec.vpc or cluster.router) != spec.vpc:
         yield f"spec.subnet: Subnet {name} is in Vpc {vpc}, not in {shown(spec.vpc)}; name a Subnet of that Vpc"
-    elif name == cluster.node_switch or not lan.on_router or not in_ovn(lan.spec.provider) or "." in lan.spec.provider:
+    elif name == cluster.node_switch or not lan.on_router or not in_ovn(lan.spec.provider):
         yield f"spec.subnet: Subnet {name} is not a Subnet for eth0 of Pods on the router of Vpc {vpc}; name another"
+    elif definition := external.definition_of(lan.spec.provider):
+        namespace, _, definition_name = definition.partition("/")
+        if view.get(NETWORK_ATTACHMENT_DEFINITIONS, definition_name, namespace) is None:
+            yield NotYet(f"spec.subnet: Subnet {name} is for the NetworkAttachmentDefinition {definition}, which does not exist; create it")
+    elif cluster.non_primary_cni:
+        yield NotYet(
+            f"spec.subnet: another CNI plugin makes the default network (cluster.nonPrimaryCni), so no Pod can be in Subnet {name}; "
+            "name a Subnet with the provider of a NetworkAttachmentDefinition"
+        )
     for address in addresses_in(spec.lan_ip) if spec.lan_ip and lan.blocks else ():
         if not any(_is_host_in(block, address) for block in _of_family(lan, address)):
             yield f"spec.lanIp: {address} is not in {lan.spec.cidr_block} of Subnet {name}; choose an address inside it"
