@@ -47,6 +47,7 @@ from ovnloom.sdk import (
 )
 from ovnloom.sdk.names import APPLIED_SPEC, CONFIGURED_BY
 from ovnloom.sdk.replies import return_paths
+from ovnloom.sdk.uplinks import VLANS
 from ovnloom.sdk.workloads import DEPLOYMENTS
 
 
@@ -57,7 +58,7 @@ class EgressGatewayPlugin(Plugin):
     @hookimpl
     def resource_kinds(self) -> Iterable[Kind[Object]]:
         others = (VPCS, SUBNETS, NAMESPACES, CONDITIONED_NODES, NETWORK_ATTACHMENT_DEFINITIONS, DEPLOYMENTS, GATEWAY_PODS)
-        return [*others, BGP_CONFS, EVPN_CONFS, GATEWAYS]
+        return [*others, VLANS, BGP_CONFS, EVPN_CONFS, GATEWAYS]
 
     @hookimpl
     def validate(self, obj: Object) -> Iterable[str]:

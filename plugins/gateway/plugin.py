@@ -38,6 +38,7 @@ from ovnloom.sdk import (
 from ovnloom.sdk.names import CHASSIS, ROUTED
 from ovnloom.sdk.ovn import southbound_of_environment
 from ovnloom.sdk.replies import return_paths
+from ovnloom.sdk.uplinks import has_lost_default_route
 
 EGRESS_PRIORITY = reserve_priority("Logical_Router_Policy", 29000, "the way out of the cluster")  # the plugin node has the same
 TO_HOSTS_PRIORITY = reserve_priority("Logical_Router_Policy", 29405, "to hosts on a VLAN, from pods that leave by chosen nodes")
@@ -137,14 +138,14 @@ class GatewayPlugin(Plugin):
         for node in found:
             if node and (chassis := node.metadata.annotations.get(CHASSIS)) and (lease := view.address_of(node)):
                 addresses = {family: address for family, address in ((4, lease.v4), (6, lease.v6)) if address}
-                gateways.append(Gateway(node.metadata.name, chassis, addresses, node.ready))
+                gateways.append(Gateway(node.metadata.name, chassis, addresses, node.ready and not has_lost_default_route(node)))
         return gateways
 
     def _egress(self, subnet: Subnet, view: View) -> Iterator[Contribution]:
         missing = list(_missing_nodes(subnet, view))
         if missing and len(missing) == len(model.listed(subnet)) and view.applied_subnet(subnet.metadata.name):
             raise Invalid(missing[0], reason=SUBNETS.invalid_reason)  # the pods leave the cluster as before
-        for message in missing:
+        for message in (*missing, *self._unusable_nodes(subnet, view)):
             view.warn(message)
         if nobody := list(no_gateway(subnet)):
             view.warn(f"{nobody[0]}; until then the Subnet's pods do not leave the cluster", SUBNETS.invalid_reason, in_part=True)
@@ -165,6 +166,15 @@ class GatewayPlugin(Plugin):
             first_node_of_exit = {rows.exit_name(subnet.metadata.name): active}
         exits = {name: self._usable_gateways(model.in_failover_order(gateways, first), view) for name, first in first_node_of_exit.items()}
         yield from rows.via_exits(subnet, exits, self.cluster.node_switch, ways)
+
+    @staticmethod
+    def _unusable_nodes(subnet: Subnet, view: View) -> Iterator[str]:
+        """A message for each named gateway that is in the cluster and cannot serve."""
+        for node in filter(None, (view.get(CONDITIONED_NODES, entry.name) for entry in model.listed(subnet))):
+            if has_lost_default_route(node):
+                yield f"spec.gatewayNode: the NIC with the default route of node {node.metadata.name} has no carrier; check its cable"
+            elif node.ready and CHASSIS not in node.metadata.annotations:
+                yield f"spec.gatewayNode: ovnloom does not run on node {node.metadata.name} (the chart's value nodes); name another one"
 
     @staticmethod
     def _usable_gateways(gateways: list[Gateway], view: View) -> list[Gateway]:

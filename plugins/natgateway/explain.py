@@ -20,7 +20,7 @@ def of_gateway(obj: VpcNatGateway, view: View, cluster: ClusterConfig) -> Iterat
     replicas = replicas_of(gateway, view)
     for replica in replicas:
         role = "cannot serve" if not replica.can_serve else "is active" if replica is replicas[0] else "stands by"
-        yield f"{_where(replica)} {role}"
+        yield f"{_where(replica)} {role}" + (f": {replica.why_cut_off}" if replica.why_cut_off else "")
     yield from _limits(obj, view)
     for eip in view.select(EIPS, "gateway", gateway.name):
         yield f"has {' and '.join(eip.addresses)} of Subnet {gateway.spec.external_subnet} (IptablesEIP {eip.metadata.name})"

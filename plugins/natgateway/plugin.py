@@ -56,6 +56,7 @@ from ovnloom.sdk import (
 )
 from ovnloom.sdk.names import ACTIVE_POD, ANNOTATION, APPLIED_SPEC, LONGEST_LABEL, NO_ATTACHMENT, truncate_with_hash
 from ovnloom.sdk.routes import ROUTED_VPCS
+from ovnloom.sdk.uplinks import VLANS
 from ovnloom.sdk.workloads import DEPLOYMENTS
 
 CONFIG_MAP_NAMES = (config.SETTINGS_MAP, config.ENABLE_MAP)
@@ -74,7 +75,7 @@ class NatGatewayPlugin(Plugin):
     def resource_kinds(self) -> Iterable[Kind[Object]]:
         config_maps = replace(CONFIG_MAPS, namespace=self.cluster.namespace, render_if=lambda one: one.metadata.name in CONFIG_MAP_NAMES)
         pods = replace(PODS, indexes={**PODS.indexes, replicas.INDEX: replicas.gateway_of_pod})
-        read = [NAMESPACES, CONDITIONED_NODES, NETWORK_ATTACHMENT_DEFINITIONS, workload.STATEFUL_SETS, DEPLOYMENTS]
+        read = [NAMESPACES, CONDITIONED_NODES, NETWORK_ATTACHMENT_DEFINITIONS, workload.STATEFUL_SETS, DEPLOYMENTS, VLANS]
         return [ROUTED_VPCS, SUBNETS, config_maps, QOS_POLICIES, GATEWAYS, EIPS, *RULES.values(), *read, pods, IPS]
 
     @hookimpl

@@ -11,7 +11,7 @@ from ovnloom.plugins.natgateway import qos
 from ovnloom.plugins.natgateway.entries import EIP_PREFIX, GATEWAY_ENTRY, EipEntry, Entry, GatewayEntry, Route, RuleEntry
 from ovnloom.plugins.natgateway.gateways import VIA_VPC_ROUTER, Gateway
 from ovnloom.plugins.natgateway.model import BGP, EIPS, EXTERNAL, INITIALIZED, INTERNAL, IptablesEIP, block_of, family_of
-from ovnloom.plugins.natgateway.replicas import Replica
+from ovnloom.plugins.natgateway.replicas import Replica, holder_of_addresses
 from ovnloom.plugins.natgateway.rows import internal_blocks
 from ovnloom.plugins.natgateway.rules import RULES, NatMapping, Rule, rules_of_gateway
 from ovnloom.sdk import (
@@ -72,7 +72,7 @@ def of_replicas(plugin: Plugin, gateway: Gateway, replicas: Sequence[Replica], c
         if pod.status.phase == "Running":  # it starts only after the node has configured it
             yield Annotations(key_of(PODS, pod), {INITIALIZED: "true"})
         pod = replace(pod, metadata=replace(pod.metadata, annotations=pod.metadata.annotations | configured))
-        entries[GATEWAY_ENTRY] = replace(common, active=replica is replicas[0])
+        entries[GATEWAY_ENTRY] = replace(common, active=replica is holder_of_addresses(replicas))
         try:
             yield pod_config(
                 plugin, pod, view, entries, namespace=gateway.spec.namespace, interfaces=[interface], forwards=True, skip_excess=True

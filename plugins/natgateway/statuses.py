@@ -48,7 +48,8 @@ def of_gateway(obj: VpcNatGateway, view: View, cluster: ClusterConfig) -> Mappin
     if problem:
         problem = Invalid(f"{problem}. Until then the gateway stays as it was")
     serving = sum(replica.can_serve for replica in replicas)
-    note = f"{serving} of {spec.replicas} replicas can serve" if serving < spec.replicas else ""
+    reasons = "".join(f"; {replica.why_cut_off}" for replica in replicas if replica.why_cut_off)
+    note = f"{serving} of {spec.replicas} replicas can serve{reasons}" if serving < spec.replicas else ""
     return status | _readiness(GATEWAYS, key, problem or qos_error or _why_not_serving(gateway, replicas, view), view, note)
 
 
@@ -56,6 +57,8 @@ def _why_not_serving(gateway: Gateway, replicas: Sequence[Replica], view: View) 
     config = config_of(replicas[0].pod, view) if replicas else None
     if config and (error := config.error or config.why_refused(GATEWAY_ENTRY)):
         return Invalid(f"node {config.spec.node_name} cannot configure Pod {replicas[0].name}: {error}", reason="NotApplied")
+    if replicas and replicas[0].why_cut_off:
+        return Invalid(f"Pod {replicas[0].name} is cut off from the external network: {replicas[0].why_cut_off}", reason="CutOff")
     if not replicas or not replicas[0].can_serve:
         command = f"kubectl -n {gateway.spec.namespace} describe pods -l app={gateway.applied.workload_name}"
         return Invalid(f"none of its Pods runs on a ready node; see {command}", reason="NoPodReady")

@@ -34,7 +34,8 @@ def test_a_replica_without_carrier(subnet: str) -> None:
     assert active(cluster) == "b" and addresses(cluster, "b") and not problem(cluster, GATEWAYS, "gw")
     ovn_reaches_first(cluster, "c2")
     set_links(cluster, subnet, "a", "b")
-    assert problem(cluster, GATEWAYS, "gw") and problem(cluster, EIPS, "out")
+    assert "has no carrier" in problem(cluster, GATEWAYS, "gw") and problem(cluster, EIPS, "out")
+    assert not addresses(cluster, "a") | addresses(cluster, "b"), "whichever comes back first announces the addresses"
     set_links(cluster, subnet, "a")
     set_links(cluster, subnet)
     assert active(cluster) == "b" and not problem(cluster, GATEWAYS, "gw") and not problem(cluster, EIPS, "out")
