@@ -29,13 +29,14 @@ T = TypeVar("T")
 class Outcome:
     """*errors* has a message for each refused value that all entries need; *refused* one for each entry whose own value was refused.
 
-    *missing* are awaited interfaces; what needs them is not applied yet.
+    *missing* are awaited interfaces; what needs them is not applied yet. *carriers* says for each interface whether it has one.
     """
 
     writes: int = 0
     errors: Sequence[str] = ()
     missing: frozenset[str] = frozenset()
     refused: Mapping[str, str] = field(default_factory=dict)
+    carriers: Mapping[str, bool] = field(default_factory=dict)
 
 
 class PodNamespace:
@@ -100,7 +101,8 @@ class PodNamespace:
             refused = {entry: message for key in keys for entry in answer.entries.get(key, ())} | refused
             if any(key not in answer.entries for key in keys):
                 errors.append(message)
-        return Outcome(writes + netlink.writes + netfilter.writes, errors, missing, refused), announced
+        carriers = {name: link.carrier for name, link in context.links.by_name.items() if name not in missing}
+        return Outcome(writes + netlink.writes + netfilter.writes, errors, missing, refused, carriers), announced
 
 
 def _table(values: Sequence[PodNetworkState], classes: Mapping[RateLimit, int]) -> Table:

@@ -216,4 +216,5 @@ class PodNetworks:
         if (applied is not None or error) and (both := self._pod_and_config(key, managed)):
             status = both[1].status
             in_effect = managed.applied if managed.applied is not None else status.applied if status.pod_uid == managed.uid else {}
-            self.configs.report(key, PodConfigStatus(managed.uid, in_effect, error, refused))
+            no_carrier = tuple(interface.name for interface in both[1].spec.interfaces if interface.name in managed.reconciler.no_carrier)
+            self.configs.report(key, PodConfigStatus(managed.uid, in_effect, error, refused, no_carrier))

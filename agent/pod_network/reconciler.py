@@ -14,6 +14,7 @@ from ovnloom.agent import netns
 from ovnloom.agent.pod_network import notifications
 from ovnloom.agent.pod_network.desired import DesiredState, DesiredStateUnknown
 from ovnloom.agent.pod_network.namespace import PodNamespace
+from ovnloom.agent.uplink.carrier import Carriers
 from ovnloom.core.kube import backoff
 from ovnloom.core.wait import Signal
 
@@ -44,6 +45,7 @@ class Reconciler:
         self._is_gone = False
         self._refused: Mapping[str, str] = {}
         self._outdated, self._notified = asyncio.Event(), asyncio.Event()
+        self._carriers, self.no_carrier = Carriers(self.recheck), frozenset[str]()  # the interfaces whose link is dead
         self._passes_begun = self._passes_ended = self.writes = 0  # passes, and what they wrote
         self._passes = Signal()
         self.recompute()
@@ -122,6 +124,7 @@ class Reconciler:
                 self.writes += outcome.writes
                 errors += outcome.errors
                 self._refused = outcome.refused
+                self.no_carrier = frozenset(name for name, has in outcome.carriers.items() if self._carriers.is_lost(name, has_carrier=has))
                 accepted = {name: digest for name, digest in wanted.digests.items() if name not in outcome.refused}
                 in_effect = None if errors else {} if outcome.missing else accepted
         self.error = "; ".join(errors[:MAX_NAMED]) + (f"; and {len(errors) - MAX_NAMED} more" if len(errors) > MAX_NAMED else "")

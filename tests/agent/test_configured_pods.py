@@ -193,6 +193,10 @@ async def _from_add_to_del_over_a_restart(cluster: Cluster, netns: str) -> None:
             inside(netns, change)
             await until(lambda repaired=repaired: inside(netns, f"{repaired} || true") == "1\n", f"repair of {change}")  # type: ignore[misc]
 
+        for state, dead in (("down", ("net2",)), ("up", ())):  # of the far end of the macvlan's NIC
+            sh("ip", "link", "set", "wire", state)
+            await until(lambda dead=dead: cluster.config("relay").status.no_carrier == dead, "report of the carrier")  # type: ignore[misc]
+
         cluster.set_entries("relay", b="no address")
         await until(lambda: "no address" in cluster.config("relay").error and "NetworkNotApplied" in cluster.events(), "error")
         config = cluster.config("relay")
