@@ -3,6 +3,8 @@
 #   ours                       as values.yaml and values.schema.json say; everything below it is theirs
 #   {use: KEY, only: VALUE}    accepted while it says the same as KEY does, or is VALUE, the default of both charts; else KEY is named
 #   {only: VALUE, else: TEXT}  accepted while it is VALUE or empty, for so it always is here; else refused with TEXT (not served yet)
+#   also: [VALUE, …]           beside `only`: defaults of earlier releases, which are accepted too
+#   "*": any                   other keys of the section are not this chart's
 #   idle                       has no effect: accepted, and listed after the installation
 #   {idle: TEXT, only: VALUE}  the same, with TEXT beside it; while it is VALUE nothing is said
 namespace: ours
@@ -22,13 +24,32 @@ OVN_IPSEC_KEY_DIR: idle
 DISABLE_MODULES_MANAGEMENT: ours
 nameOverride: idle
 fullnameOverride: idle
+kube-ovn: &wrapped {only: {}, else: this is the section of a chart that contains Kube-OVN's. Move its keys to the top level}
+kube-ovn-v2: *wrapped
+replicaCount: {idle: one member of ovn-central runs on each node of MASTER_NODES or MASTER_NODES_LABEL}
+restart_ovs: {idle: an upgrade replaces the Pods of ovs-ovn without a hook, only: false}
+imagePullSecrets: {use: global.registry.imagePullSecrets}
+DPDK: {only: false}
+DPDK_VERSION: idle
 HYBRID_DPDK: {only: false}
 HUGEPAGE_SIZE_TYPE: idle
 HUGEPAGES: idle
 DPDK_IMAGE_TAG: idle
 DPDK_CPU: idle
 DPDK_MEMORY: idle
-global: ours
+global:
+  "*": any
+  registry: ours
+  images:
+    "*": any
+    kubeovn:
+      repository: ours
+      tag: ours
+      vpcRepository: &one-image {idle: all Pods use one image}
+      dpdkRepository: idle
+      support_arm: idle
+      thirdparty: idle
+    natgateway: *one-image
 image: ours
 tenants: ours
 config: ours
@@ -41,6 +62,7 @@ monitoring: ours
 cleanup: ours
 dev: ours
 externalOvnCentral:
+  endpoint: {only: ""}
   nbEndpoint: {only: ""}
   sbEndpoint: {only: ""}
   nbPort: idle
@@ -82,10 +104,11 @@ networking:
   KUBE_OVN_TLS_ROTATION_INTERVAL: idle
   DPDK_TUNNEL_IFACE: idle
   POD_NIC_TYPE: {only: veth-pair}
-  ENABLE_EIP_SNAT: idle
+  ENABLE_EIP_SNAT: &eip-snat {idle: the annotations eip and snat work while the plugin nat is enabled, only: true}
+  POD_DEFAULT_FIP_TYPE: {only: "", else: no Pod gets an external address by default. Create an OvnFip or an IptablesFIPRule for it}
   EXTERNAL_GATEWAY_CONFIG_NS: {only: ""}
   EXTERNAL_GATEWAY_SWITCH: ours
-  ENABLE_ECMP: {only: false}
+  ENABLE_ECMP: &ecmp {only: false, else: "each Subnet decides: leave this out, and set spec.enableEcmp of the centralized Subnets (plugins/gateway/README.md)"}
   ENABLE_METRICS: {only: true, else: "metrics are always served, at the port of each probe"}
   NODE_LOCAL_DNS_IP: ours
   SKIP_CONNTRACK_DST_CIDRS: {only: ""}
@@ -104,7 +127,7 @@ networking:
     gateways:
       v4: {use: ipv4.POD_GATEWAY, only: 10.16.0.1}
       v6: {use: ipv6.POD_GATEWAY, only: "fd00:10:16::1"}
-    enableGatewayChecks: idle
+    enableGatewayChecks: &gateway-check {idle: a gateway on a VLAN is checked unless its Subnet has spec.disableGatewayCheck, only: true}
     enableLogicalGateways: {use: func.LOGICAL_GATEWAY, only: false}
     mtu: {use: networking.MTU, only: 0}
   services:
@@ -126,41 +149,44 @@ networking:
   tunnelType: {use: networking.TUNNEL_TYPE}
   excludeIps: {use: networking.EXCLUDE_IPS}
   podNicType: {only: veth-pair}
-  enableEipSnat: idle
+  enableEipSnat: *eip-snat
   externalGatewayConfigNs: {only: ""}
   externalGatewaySwitch: {use: networking.EXTERNAL_GATEWAY_SWITCH}
   nodeLocalDnsIp: {use: networking.NODE_LOCAL_DNS_IP}
   skipConntrackDstCidrs: {only: ""}
   enableMetrics: {only: true, else: "metrics are always served, at the port of each probe"}
   exchangeLinkName: {use: networking.EXCHANGE_LINK_NAME, only: false}
-  enableEcmp: {only: false}
+  enableEcmp: *ecmp
   enableCompact: idle
 func:
   ENABLE_BIND_LOCAL_IP: ours
   NP_ENFORCEMENT: ours
   ENABLE_LB: ours
   ENABLE_NP: ours
-  ENABLE_EXTERNAL_VPC: {only: false}
+  ENABLE_EIP_SNAT: *eip-snat
+  ENABLE_EXTERNAL_VPC: &external-vpc
+    only: false
+    else: routers of other programs, such as Neutron, do not become Vpcs here. Leave this out; their rows in OVN stay without it
   HW_OFFLOAD: {only: false}
-  ENABLE_LB_SVC: {idle: the plugin loadbalancer gives addresses to Services that ask for one, only: false}
-  ENABLE_KEEP_VM_IP: idle
+  ENABLE_LB_SVC: &lb-svc {idle: the plugin loadbalancer gives addresses to Services that ask for one, only: false}
+  ENABLE_KEEP_VM_IP: &keep-vm-ip {idle: virtual machines always keep their addresses, only: true}
   LS_DNAT_MOD_DL_DST: idle
   LS_CT_SKIP_DST_LPORT_IPS: idle
-  CHECK_GATEWAY: idle
+  CHECK_GATEWAY: *gateway-check
   LOGICAL_GATEWAY: ours
   SECURE_SERVING: ours
   U2O_INTERCONNECTION: ours
   ENABLE_TPROXY: {only: false}
   ENABLE_IC: ours
-  ENABLE_NAT_GW: idle
+  ENABLE_NAT_GW: &nat-gw {idle: NAT gateways work unless config.morePlugins.natgateway is null, only: true}
   ENABLE_OVN_IPSEC: &ipsec {only: false, else: "there is no IPsec here. The plugin encryption protects the same traffic with WireGuard, which has other ciphers and ports and is not FIPS-approved. If that suits you, leave this out and set config.morePlugins.encryption.mode=strict; for a cluster with Pods see plugins/encryption/README.md"}
-  ENABLE_ANP: idle
-  ENABLE_DNS_NAME_RESOLVER: idle
+  ENABLE_ANP: &anp {idle: AdminNetworkPolicies are enforced whenever their CRDs are installed, only: true}
+  ENABLE_DNS_NAME_RESOLVER: &resolver {idle: domain names in policies are looked up unless config.morePlugins.acl.dns is false, only: true}
   SET_VXLAN_TX_OFF: {only: false}
   HOST_TUNNEL_SRC: {only: false}
   OVSDB_CON_TIMEOUT: idle
   OVSDB_INACTIVITY_TIMEOUT: idle
-  ENABLE_LIVE_MIGRATION_OPTIMIZE: idle
+  ENABLE_LIVE_MIGRATION_OPTIMIZE: &migration {idle: a port is always bound to both nodes during a migration, only: true}
   ENABLE_OVN_LB_PREFER_LOCAL: &prefer-local
     only: false
     else: it needs Kube-OVN's patches of OVN. MetalLB works without it, but Pods on a VLAN then see a node's address instead of the client's (docs/metallb.md)
@@ -169,8 +195,8 @@ ipv4: &networks
   POD_GATEWAY: ours
   SVC_CIDR: ours
   JOIN_CIDR: ours
-  PINGER_EXTERNAL_ADDRESS: idle
-  PINGER_EXTERNAL_DOMAIN: idle
+  PINGER_EXTERNAL_ADDRESS: {idle: use config.morePlugins.pinger.externalAddress}
+  PINGER_EXTERNAL_DOMAIN: {idle: use config.morePlugins.pinger.externalDns}
 ipv6: *networks
 dual_stack: *networks
 aclSampling:
@@ -186,10 +212,12 @@ cni_conf:
   CNI_BIN_DIR: ours
   ASK_RUNTIME: ours
   CNI_CONFIG_PRIORITY: ours
-  MOUNT_CNI_CONF_DIR: {use: cni_conf.CNI_CONF_DIR}
-  CNI_CONF_FILE: idle
+  MOUNT_CNI_CONF_DIR: {use: cni_conf.CNI_CONF_DIR, only: /etc/cni/net.d}
+  CHECK_GATEWAY: *gateway-check
+  LOGICAL_GATEWAY: {use: func.LOGICAL_GATEWAY, only: false}
+  CNI_CONF_FILE: &conf-file {idle: the agent writes the CNI configuration itself, only: /kube-ovn/01-kube-ovn.conflist}
   LOCAL_BIN_DIR: idle
-  MOUNT_LOCAL_BIN_DIR: idle
+  MOUNT_LOCAL_BIN_DIR: &local-bin {idle: "kubectl ko is not copied to nodes, see docs/kubectl-ko.md", only: false}
   NON_PRIMARY_CNI: ours
 kubelet_conf: &kubelet {idle: nothing here uses the kubelet's folder}
 log_conf:
@@ -237,45 +265,46 @@ kube-ovn-monitor:
 
 # v2
 clusterDomain: idle
+serviceAccount: idle
 masterNodes: {only: [], else: "use MASTER_NODES, the addresses comma separated"}
 masterNodesLabels: {only: {kube-ovn/role: master}, else: "use MASTER_NODES_LABEL, such as kube-ovn/role=master"}
 extraObjects: {only: [], else: apply them yourself}
 features:
   enableLoadbalancer: {use: func.ENABLE_LB, only: true}
   enableNetworkPolicies: {use: func.ENABLE_NP, only: true}
-  enableExternalVpcs: {only: false}
+  enableExternalVpcs: *external-vpc
   enableHardwareOffload: {only: false}
-  enableLoadbalancerService: {only: false}
-  enableKeepVmIps: idle
+  enableLoadbalancerService: *lb-svc
+  enableKeepVmIps: *keep-vm-ip
   enableSecureServing: {use: func.SECURE_SERVING, only: false}
   enableU2OInterconnections: {use: func.U2O_INTERCONNECTION, only: false}
   enableTproxy: {only: false}
   enableOvnInterconnections: {use: func.ENABLE_IC, only: false}
-  enableNatGateways: idle
+  enableNatGateways: *nat-gw
   enableOvnIpsec: *ipsec
-  enableLiveMigrationOptimization: idle
+  enableLiveMigrationOptimization: *migration
   enableHostTunnelSrc: {only: false}
   ENABLE_BIND_LOCAL_IP: {use: func.ENABLE_BIND_LOCAL_IP}
   LS_DNAT_MOD_DL_DST: idle
   LS_CT_SKIP_DST_LPORT_IPS: idle
-  ENABLE_ANP: idle
-  ENABLE_DNS_NAME_RESOLVER: idle
+  ENABLE_ANP: *anp
+  ENABLE_DNS_NAME_RESOLVER: *resolver
   SET_VXLAN_TX_OFF: {only: false}
   OVSDB_CON_TIMEOUT: idle
   OVSDB_INACTIVITY_TIMEOUT: idle
   ENABLE_OVN_LB_PREFER_LOCAL: *prefer-local
 cni:
   configDirectory: {use: cni_conf.CNI_CONF_DIR}
-  mountConfigDirectory: {use: cni_conf.CNI_CONF_DIR}
+  mountConfigDirectory: {use: cni_conf.CNI_CONF_DIR, only: /etc/cni/net.d}
   binaryDirectory: {use: cni_conf.CNI_BIN_DIR}
-  localConfigFile: idle
+  localConfigFile: *conf-file
   toolingDirectory: idle
-  mountToolingDirectory: idle
+  mountToolingDirectory: *local-bin
   configPriority: {use: cni_conf.CNI_CONFIG_PRIORITY, only: "01"}
   nonPrimaryCNI: {use: cni_conf.NON_PRIMARY_CNI, only: false}
 validatingWebhook:
   <<: &component
-    image: idle
+    image: *one-image
     annotations: {only: {}}
     labels: {only: {}}
     podAnnotations: {only: {}}
@@ -288,7 +317,10 @@ validatingWebhook:
     serviceMonitor:
       enabled: {only: false, else: "use monitoring.discovery: ServiceMonitor"}
   enabled: ours
-natGw: idle
+natGw:
+  namePrefix: {only: vpc-nat-gw, else: set natGwNamePrefix in the ConfigMap ovn-vpc-nat-config}
+  image: *one-image
+  bgpSpeaker: {idle: the speaker of a NAT gateway needs no image or network of its own}
 networkPolicies:
   enforcement: {use: func.NP_ENFORCEMENT, only: standard}
 apiNad:
@@ -300,9 +332,11 @@ ovsOvn:
   <<: *component
   resources:
     only: {requests: {cpu: 200m, memory: 200Mi}, limits: {cpu: "2", memory: 1000Mi, ephemeral-storage: 1Gi}}
+    also: [{requests: {cpu: 200m, memory: 200Mi}, limits: {cpu: "2", memory: 1000Mi}}]
     else: use ovs-ovn.requests and ovs-ovn.limits
   affinity: &affinity {use: nodes.affinity}
-  nodeSelector: &selector {idle: use nodes.nodeSelector, only: {kubernetes.io/os: linux}}
+  nodeSelector: {use: nodes.nodeSelector, only: {kubernetes.io/os: linux}}
+  strategy: {use: ovs-ovn.updateStrategy}
   updateStrategy: {use: ovs-ovn.updateStrategy, only: {type: RollingUpdate, maxSurge: 1, maxUnavailable: 0}}
   disableModulesManagement: {use: DISABLE_MODULES_MANAGEMENT, only: false}
   ovsDirectory: {use: OPENVSWITCH_DIR}
@@ -321,8 +355,13 @@ ovsOvn:
     resources: idle
 central:
   <<: *component
+  labels: {only: {}, also: [{app: kube-ovn-central}]}
+  nodeAffinity: &on-masters
+    preferredDuringSchedulingIgnoredDuringExecution: &masters {only: [], else: these Pods run on the nodes of MASTER_NODES or MASTER_NODES_LABEL}
+    requiredDuringSchedulingIgnoredDuringExecution: *masters
   resources:
     only: {requests: {cpu: 300m, memory: 200Mi}, limits: {cpu: "3", memory: 4Gi, ephemeral-storage: 1Gi}}
+    also: [{requests: {cpu: 300m, memory: 200Mi}, limits: {cpu: "3", memory: 4Gi}}]
     else: use ovn-central.requests and ovn-central.limits
   hcp:
     enabled: {only: false}
@@ -337,29 +376,40 @@ central:
   ovnLeaderProbeInterval: idle
 controller:
   <<: *component
+  labels: {only: {}, also: [{app: kube-ovn-controller}]}
+  nodeAffinity: *on-masters
+  metrics: {only: {port: 10660}, else: the port is always 10660}
   resources:
     only: {requests: {cpu: 200m, memory: 200Mi}, limits: {cpu: 1000m, memory: 1Gi, ephemeral-storage: 1Gi}}
+    also: [{requests: {cpu: 200m, memory: 200Mi}, limits: {cpu: 1000m, memory: 1Gi}}]
     else: use requests and limits of kube-ovn-controller
   leaderElection: idle
 agent:
   <<: *component
   resources:
     only: {requests: {cpu: 100m, memory: 100Mi}, limits: {cpu: 1000m, memory: 1Gi, ephemeral-storage: 1Gi}}
+    also: [{requests: {cpu: 100m, memory: 100Mi}, limits: {cpu: 1000m, memory: 1Gi}}]
     else: use requests and limits of kube-ovn-cni
   affinity: *affinity
-  nodeSelector: *selector
+  nodeSelector: {idle: use nodes.nodeSelector, only: {kubernetes.io/os: linux}}
+  labels: {only: {}, also: [{app: kube-ovn-cni}]}
+  metrics: {only: {port: 10665}, else: the port is always 10665}
   interface: {use: networking.IFACE}
   dpdkTunnelInterface: idle
   mirroring:
     enabled: {use: debug.ENABLE_MIRROR}
     interface: {use: debug.MIRROR_IFACE}
-ic: idle
-pinger: idle
+ic: {idle: use workloads.interconnect}
+pinger: {idle: the pinger runs with config.morePlugins.pinger}
 monitor:
   <<: *component
+  labels: {only: {}, also: [{app: kube-ovn-monitor}]}
+  nodeAffinity: *on-masters
+  metrics: {only: {port: 10661}, else: the port is always 10661}
   replicas: {idle: one runs beside each member of ovn-central, only: 1}
   resources:
     only: {requests: {cpu: 200m, memory: 200Mi}, limits: {cpu: 200m, memory: 200Mi, ephemeral-storage: 1Gi}}
+    also: [{requests: {cpu: 200m, memory: 200Mi}, limits: {cpu: 200m, memory: 200Mi}}]
     else: use kube-ovn-monitor.requests and kube-ovn-monitor.limits
 bgpSpeaker:
   <<: *component
@@ -371,6 +421,7 @@ prometheusRule:
   enabled: ours
   namespace: ours
   additionalGroups: ours
+  labels: {use: monitoring.labels}
 grafanaDashboards:
   <<: *component
   enabled: ours

@@ -31,7 +31,7 @@ networking:
   IFACE: ""  # the NIC for tunnels: a name, or regular expressions with commas between them; empty: the NIC with the node's address
   DATAPATH_TYPE: system  # system: the kernel's datapath; netdev: the userspace datapath, which takes over the NIC in IFACE
   MTU: 0  # the MTU of Pods; 0: the largest that works, which is that of the tunnels' NIC minus 100 (vxlan: 50), and minus 20 if tunnels use IPv6
-  TUNNEL_TYPE: geneve  # vxlan: for NICs that accelerate it. A Subnet then has room for 2046 Pods
+  TUNNEL_TYPE: geneve  # or vxlan, for NICs that accelerate it. A Subnet then has room for 2046 Pods
   NETWORK_TYPE: geneve  # vlan: ovn-default is created in the VLAN below. Then POD_CIDR is its block, and POD_GATEWAY its router outside
   vlan:
     VLAN_INTERFACE_NAME: ""  # the nodes' NIC that leads to the VLAN

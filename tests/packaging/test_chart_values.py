@@ -3,7 +3,11 @@
 from __future__ import annotations
 
 import json
+import re
+import shutil
+import subprocess
 from collections.abc import Iterator
+from functools import cache
 from pathlib import Path
 from typing import Any
 
@@ -50,6 +54,11 @@ def configuration(manifests: list[Manifest]) -> dict[str, Any]:
         ({"networking": {"iface": "eth1"}}, "at '/networking': 'iface' not allowed: did you mean networking.IFACE?"),
         ({"POD_CIDR": "10.16.0.0/16"}, "did you mean ipv4.POD_CIDR?"),
         ({"func": {"HW_OFFLOAD": True}}, "at '/func/HW_OFFLOAD': true is not served yet: leave it out"),
+        ({"networking": {"ENABLE_ECMP": True}}, "set spec.enableEcmp of the centralized Subnets"),
+        ({"networking": {"TUNNEL_TYPE": "stt"}}, "at '/networking/TUNNEL_TYPE': there are no tunnels of the type 'stt' here"),
+        ({"kube-ovn": {"namespace": "net"}}, "at '/kube-ovn': this is the section of a chart that contains Kube-OVN's"),
+        ({"ovsOvn": {"nodeSelector": {"net": "ovn"}}}, "at '/ovsOvn/nodeSelector': use nodes.nodeSelector"),
+        ({"global": {"images": {"kubeovn": {"tags": "7"}}}}, "did you mean global.images.kubeovn.tag?"),
         ({"features": {"enableNetworkPolicies": False}}, "at '/features/enableNetworkPolicies': use func.ENABLE_NP"),
         ({"networking": {"pods": {"cidr": {"v4": "10.20.0.0/16"}}}}, "at '/networking/pods/cidr/v4': use ipv4.POD_CIDR"),
         ({"networking": {"stack": "Dual"}}, "at '/networking/stack': use networking.NET_STACK"),
@@ -95,12 +104,96 @@ def test_what_kube_ovns_users_write_is_honoured() -> None:
     assert {"mirror": {"all": True, "interface": "copies"}} in told["plugins"]
 
 
-@pytest.mark.parametrize("chart", ["kube-ovn", "kube-ovn-v2"])
+THEIR_DEFAULTS = {
+    f"{chart}-{age}": values
+    for age, file in (("latest", "kube_ovn_values.yaml"), ("earlier", "kube_ovn_earlier_values.yaml"))
+    for chart, values in yaml.safe_load(Path(__file__).with_name(file).read_text()).items()
+}
+
+
+@pytest.mark.parametrize("chart", THEIR_DEFAULTS)
 def test_default_values_of_kube_ovns_charts_are_taken(chart: str) -> None:
     """What they say of the image is of Kube-OVN's: ovnloom has its own."""
-    defaults = yaml.safe_load(Path(__file__).with_name("kube_ovn_values.yaml").read_text())[chart]
-    manifests = render(**{**defaults, "MASTER_NODES": "10.0.0.1"})
+    manifests = render(**{**THEIR_DEFAULTS[chart], "MASTER_NODES": "10.0.0.1"})
     assert container(manifests, "DaemonSet", "ovs-ovn")["image"] == "docker.io/ovnloom/ovnloom:0.1.0"
+
+
+@pytest.mark.parametrize("chart", THEIR_DEFAULTS)
+def test_no_key_of_kube_ovns_charts_is_ignored(chart: str) -> None:
+    """Each that is not ours gets another value. Helm has to name it or its section."""
+    own, changed = set(ours(keys())), list[tuple[str, ...]]()
+
+    def altered(value: Any, path: tuple[str, ...]) -> Any:
+        if path in own:
+            return value
+        if isinstance(value, dict) and value:
+            return {key: altered(inner, (*path, key)) for key, inner in value.items()}
+        if isinstance(value, bool) and isinstance(answer := answer_to(path), dict) and "idle" in answer and "only" in answer:
+            value = answer["only"]  # what applies here anyway needs no word
+        changed.append(path)
+        return not value if isinstance(value, bool) else {"a": "b"} if value == {} else "other"
+
+    values = altered(THEIR_DEFAULTS[chart], ())
+    values.setdefault("networking", {})["ENABLE_SSL"] = False  # else enableSsl: true would agree with it
+    said = refused(**{**values, "MASTER_NODES": "10.0.0.1"})
+    assert "these values cannot be used" in said and "not allowed" not in said
+    named = {tuple(path.split("/")) for path in re.findall(r"- at '/([^']+)'", said)}
+    idle = re.sub(r" \([^)]*\)", "", said.partition("they have no effect: ")[2].splitlines()[0])
+    named |= {tuple(path.split(".")) for path in idle.split(", ")}
+    assert [path for path in changed if not any(path[:length] in named for length in range(1, 6))] == []
+
+
+def answer_to(path: tuple[str, ...]) -> Any:
+    answer: Any = keys()
+    for key in path:
+        answer = answer.get(key) if isinstance(answer, dict) else None
+    return answer
+
+
+def image(folder: str, repository: str, tag: str) -> dict[str, Any]:
+    return {"global": {"registry": {"address": folder}, "images": {"kubeovn": {"repository": repository, "tag": tag}}}}
+
+
+@pytest.mark.parametrize(
+    ("given", "used"),
+    [
+        (("example.com/net", "kubeovn", "v1.15.10@sha256:0a"), "example.com/net/ovnloom:0.1.0"),
+        (("example.com", "mirror/kube-ovn", "1.14.4-fips"), "example.com/mirror/ovnloom:0.1.0"),
+        (("docker.io", "kubeovn/kube-ovn", "latest"), "docker.io/ovnloom/ovnloom:0.1.0"),
+        (("docker.io/ovnloom", "ovnloom", "v1.14.4"), "docker.io/ovnloom/ovnloom:0.1.0"),
+        (("example.com/net", "ovnloom", "v1.14.4"), "example.com/net/ovnloom:v1.14.4"),
+        (("example.com/net", "kube-ovn", "ovnloom-7"), "example.com/net/kube-ovn:ovnloom-7"),
+    ],
+)
+def test_kube_ovns_image_is_replaced(given: tuple[str, str, str], used: str) -> None:
+    assert container(render(**image(*given)), "DaemonSet", "ovs-ovn")["image"] == used
+
+
+def test_an_image_of_any_name_has_to_be_ours(tmp_path: Path) -> None:
+    """Kube-OVN's has scripts of the same names."""
+    assert "seems to be Kube-OVN's image" in refused(**image("example.com/net", "kubeovn", "latest@sha256:0a"))
+    manifests = render(**image("example.com/net", "sdn", "7"), func={"ENABLE_IC": True}, cleanup={"enabled": "always"})
+    pods = [manifest["spec"]["template"]["spec"] for manifest in manifests if "template" in manifest.get("spec", {})]
+    commands = [one.get("command", []) for pod in pods for one in (*pod.get("initContainers", ()), *pod["containers"])]
+    shared = [command for command in commands if re.search(r"/kube-ovn/(start-db|start-ovs|start-ic-db|install-cni).sh", str(command))]
+    [guard] = {tuple(command[:3]) for command in shared}
+    assert len(shared) >= 4
+    script = guard[2].replace("/dev/termination-log", str(tmp_path / "log"))
+
+    def run() -> subprocess.CompletedProcess[str]:
+        words = ["/bin/sh", guard[1], script, "/bin/echo", "started"]
+        return subprocess.run(words, env={"PATH": str(tmp_path)}, capture_output=True, text=True, check=False)
+
+    (tmp_path / "tee").symlink_to(shutil.which("tee") or "")
+    assert run().returncode == 1 and "example.com/net/sdn:7 is not an image of ovnloom" in (tmp_path / "log").read_text()
+    (tmp_path / "ovnloom").symlink_to("/bin/true")
+    assert run().stdout == "started\n"
+
+
+def test_blocks_of_the_second_chart_count_for_the_stack_in_use() -> None:
+    theirs = {"NET_STACK": "dual_stack", "stack": "Dual", "pods": {"cidr": {"v4": "10.20.0.0/16"}}}
+    assert "use dual_stack.POD_CIDR" in refused(networking=theirs, ipv4={"POD_CIDR": "10.20.0.0/16"})
+    assert render(networking=theirs, dual_stack={"POD_CIDR": "10.20.0.0/16,fd00:10:16::/112"})
 
 
 def test_limits_that_fit_are_taken() -> None:
@@ -156,6 +249,7 @@ def test_host_bits_are_dropped_as_ever() -> None:
     assert configuration(render(ipv4={"POD_CIDR": "10.16.0.7/16"}))["plugins"][1]["subnet"]["cidr"] == "10.16.0.7/16"
 
 
+@cache
 def keys() -> dict[str, Any]:
     return dict(yaml.safe_load((CHART / "keys.yaml").read_text()))
 
@@ -195,7 +289,8 @@ def test_the_section_cluster_is_that_of_the_configuration() -> None:
 
 
 def test_what_is_named_to_use_exists() -> None:
-    assert {tuple(target.split(".")) for target in targets(keys())} <= set(ours(keys()))
+    own = [".".join(path) for path in ours(keys())]
+    assert [target for target in targets(keys()) if not any(f"{target}.".startswith(f"{path}.") for path in own)] == []
 
 
 def test_the_page_of_values_is_complete() -> None:

@@ -100,7 +100,7 @@ spec:
       terminationGracePeriodSeconds: 30
       containers:
         - name: ovn-ic-server
-          command: [/kube-ovn/start-ic-db.sh]
+          command: [{{ include "ovnloom.imageGuard" . }}/kube-ovn/start-ic-db.sh]
           securityContext:
             runAsUser: 0  # the database folder on the node is root's
             seLinuxOptions: {type: spc_t}

@@ -4,6 +4,7 @@
 {{- include "ovnloom.checkKeys" (dict "keys" (.Files.Get "keys.yaml" | fromYaml) "values" .Values "at" "" "found" $found "root" .) -}}
 {{- include "ovnloom.checkImage" (dict "root" . "found" $found) -}}
 {{- include "ovnloom.checkFolders" (dict "root" . "found" $found) -}}
+{{- include "ovnloom.checkTunnels" (dict "root" . "found" $found) -}}
 {{- include "ovnloom.checkMtu" (dict "root" . "found" $found) -}}
 {{- include "ovnloom.checkVlan" (dict "root" . "found" $found) -}}
 {{- include "ovnloom.checkCilium" (dict "root" . "found" $found) -}}
@@ -32,32 +33,48 @@
 {{- $path := printf "%s/%s" $.at $key -}}
 {{- $answer := get $.keys $key -}}
 {{- $said := toJson $value | trimAll "\"" -}}
-{{- if not (hasKey $.keys $key) -}}
+{{- if and (not (hasKey $.keys $key)) (hasKey $.keys "*") -}}
+{{- else if not (hasKey $.keys $key) -}}
 {{- $near := include "ovnloom.nearest" (dict "word" $key "at" $.at "root" $.root) -}}
 {{- include "ovnloom.wrong" (list $.found ($.at | default "/") (printf "'%s' not allowed%s" $key $near)) -}}
-{{- else if eq (toString $answer) "ours" -}}
+{{- else if has (toString $answer) (list "ours" "any") -}}
 {{- else if has $said (list "" "null" "[]" "{}") -}}{{/* asks for nothing */}}
 {{- else if eq (toString $answer) "idle" -}}
 {{- $_ := set $.found "idle" (append $.found.idle (trimPrefix "/" $path | replace "/" ".")) -}}
+{{- else if include "ovnloom.mayStay" (list $answer $said) -}}
 {{- else if hasKey $answer "idle" -}}
-{{- if ne $said (toJson $answer.only) }}{{ $_ := set $.found "idle" (append $.found.idle (printf "%s (%s)" (trimPrefix "/" $path | replace "/" ".") $answer.idle)) }}{{ end -}}
+{{- if include "ovnloom.saysSomething" (list $value) }}{{ $_ := set $.found "idle" (append $.found.idle (printf "%s (%s)" (trimPrefix "/" $path | replace "/" ".") $answer.idle)) }}{{ end -}}
 {{- else if hasKey $answer "use" -}}
-{{- $ours := $.root.Values -}}
-{{- range splitList "." $answer.use }}{{ if kindIs "map" $ours }}{{ $ours = get $ours . }}{{ end }}{{ end -}}
+{{- $ours := $.root.Values -}}{{- $use := $answer.use -}}
+{{- if eq $ours.networking.NET_STACK "dual_stack" }}{{ $use = regexReplaceAll "^ipv[46]" $use "dual_stack" }}{{ end -}}
+{{- range splitList "." $use }}{{ if kindIs "map" $ours }}{{ $ours = get $ours . }}{{ end }}{{ end -}}
 {{- $ours = toJson $ours | trimAll "\"" | replace "dual_stack" "dual" | lower -}}
-{{- if not (or (eq (lower $said) $ours) (and (hasKey $answer "only") (eq $said (toJson $answer.only | trimAll "\"")))) -}}
-{{- include "ovnloom.wrong" (list $.found $path (printf "use %s" $answer.use)) -}}
+{{- if not (has (lower $said) (ternary (list $ours) (splitList "," $ours) (eq $use $answer.use))) -}}
+{{- include "ovnloom.wrong" (list $.found $path (printf "use %s" $use)) -}}
 {{- end -}}
 {{- else if hasKey $answer "only" -}}
-{{- if ne $said (toJson $answer.only | trimAll "\"") -}}
 {{- include "ovnloom.wrong" (list $.found $path (get $answer "else" | default (printf "%s is not served yet: leave it out" $said))) -}}
-{{- end -}}
 {{- else if kindIs "map" $value -}}
 {{- include "ovnloom.checkKeys" (dict "keys" $answer "values" $value "at" $path "found" $.found "root" $.root) -}}
 {{- else -}}
 {{- include "ovnloom.wrong" (list $.found $path (printf "is a section with the keys %s, not '%s'" (keys $answer | sortAlpha | join ", ") $said)) -}}
 {{- end -}}
 {{- end -}}
+{{- end }}
+
+{{/* Not empty if an answer of keys.yaml lets this value stay: (list $answer "text of the value") */}}
+{{- define "ovnloom.mayStay" -}}
+{{- $answer := first . -}}{{- $said := last . -}}
+{{- if hasKey $answer "only" -}}
+{{- range append ($answer.also | default list) $answer.only }}{{ if eq $said (toJson . | trimAll "\"") }}true{{ end }}{{ end -}}
+{{- end -}}
+{{- end }}
+
+{{/* Not empty unless (list $value) has only empty values and sections. */}}
+{{- define "ovnloom.saysSomething" -}}
+{{- $value := first . -}}
+{{- if kindIs "map" $value }}{{ range $value }}{{ include "ovnloom.saysSomething" (list .) }}{{ end }}
+{{- else if not (has (toJson $value) (list "\"\"" "null" "[]")) }}true{{ end -}}
 {{- end }}
 
 {{/* The key of ours whose last word shares most pairs of letters with the one given; one beside it is preferred. */}}
@@ -88,7 +105,11 @@
 {{- $global := .root.Values.global -}}{{- $image := $global.images.kubeovn -}}
 {{- $given := printf "%s/%s:%s" $global.registry.address $image.repository ($image.tag | default .root.Chart.AppVersion) -}}
 {{- $used := include "ovnloom.image" .root | trim -}}
-{{- if ne $given $used }}{{ $_ := set .found "idle" (append .found.idle (printf "global.registry and global.images (%s is Kube-OVN's image, and %s is taken)" $given $used)) }}{{ end -}}
+{{- if ne $given $used -}}
+{{- $_ := set .found "idle" (append .found.idle (printf "global.registry and global.images (%s is Kube-OVN's image, and %s is taken)" $given $used)) -}}
+{{- else if and .root.Release.IsInstall (regexMatch "(?i)kube.?ovn" $image.repository) (not (regexMatch "^(v?0[.]|$)|ovnloom" $image.tag)) (not (contains "ovnloom" $image.repository)) -}}
+{{- include "ovnloom.wrong" (list .found "/global/images/kubeovn" (printf "%s seems to be Kube-OVN's image, which has other programs: leave repository and tag out. If it is a build of ovnloom, put 'ovnloom' in its name or tag" $given)) -}}
+{{- end -}}
 {{- end }}
 
 {{/* Names of plugins. One that is not in this repository may be in a package, or in an image of the user's own; a slip is neither. */}}
@@ -145,6 +166,13 @@
 {{- if or $system (regexMatch "^/(proc|sys|dev)?(/|$)" (clean $folder)) (has ".." (splitList "/" $folder)) -}}
 {{- include "ovnloom.wrong" (list $found $path (printf "'%s' is no folder for files of one program: give one of its own, such as %s" $folder (ternary "/opt/cni/bin" (ternary "/etc/cni/net.d" "/etc/origin/ovn" (hasSuffix "CONF_DIR" $path)) (hasSuffix "BIN_DIR" $path)))) -}}
 {{- end -}}
+{{- end -}}
+{{- end }}
+
+{{- define "ovnloom.checkTunnels" -}}
+{{- $type := .root.Values.networking.TUNNEL_TYPE | default "geneve" -}}
+{{- if not (has $type (list "geneve" "vxlan")) -}}
+{{- include "ovnloom.wrong" (list .found "/networking/TUNNEL_TYPE" (printf "there are no tunnels of the type '%s' here: choose geneve or vxlan" $type)) -}}
 {{- end -}}
 {{- end }}
 

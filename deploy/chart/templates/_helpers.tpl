@@ -1,8 +1,23 @@
-{{/* Where the values of Kube-OVN's charts name its own image, ovnloom's default takes the place of each part. */}}
+{{/* Where the values name Kube-OVN's image, ovnloom's takes its place: in the same folder of the registry, unless that is Kube-OVN's own.
+Its image is known by that folder, or by the tag of a release together with its name. */}}
 {{- define "ovnloom.image" -}}
-{{- $registry := .Values.global.registry.address -}}{{- $image := .Values.global.images.kubeovn -}}
-{{- $theirs := and (eq $image.repository "kube-ovn") (hasPrefix "v1." (toString $image.tag)) -}}
-{{ ternary "docker.io/ovnloom" $registry (eq $registry "docker.io/kubeovn") }}/{{ ternary "ovnloom" $image.repository $theirs }}:{{ ternary "" $image.tag $theirs | default .Chart.AppVersion }}
+{{- $image := .Values.global.images.kubeovn -}}{{- $tag := $image.tag | default "" -}}
+{{- $folder := printf "%s/%s" .Values.global.registry.address $image.repository | splitList "/" | initial | join "/" -}}
+{{- $name := base $image.repository -}}
+{{- $upstream := regexMatch "^((index[.]|registry-1[.])?docker[.]io/)?kubeovn/?$" $folder -}}
+{{- $named := regexMatch "(?i)kube.?ovn" $name -}}{{- $released := regexMatch "^v?1[.][0-9]" $tag -}}
+{{- $onlyTag := and (or $upstream (eq $folder "docker.io/ovnloom")) (eq $name "ovnloom") (regexMatch "^v1[.]1[0-9][.]" $tag) -}}
+{{- if or $onlyTag (and $named (or $upstream $released) (not (contains "ovnloom" (print $name $tag)))) }}{{ $name = "ovnloom" }}{{ $tag = "" }}{{ end -}}
+{{ ternary "docker.io/ovnloom" $folder $upstream }}/{{ $name }}:{{ $tag | default .Chart.AppVersion }}
+{{- end }}
+
+{{/* The first words of a command that Kube-OVN's image has too. No name tells for sure what an image is, so one that is not called ovnloom is asked. */}}
+{{- define "ovnloom.imageGuard" -}}
+{{- $image := include "ovnloom.image" . -}}
+{{- if not (hasPrefix "ovnloom:" (base $image)) -}}
+{{- $refuse := printf "echo '%s is not an image of ovnloom: correct global.registry and global.images' | tee /dev/termination-log; exit 1" $image -}}
+sh, -c, {{ printf "command -v ovnloom >/dev/null || { %s; }; exec \"$0\" \"$@\"" $refuse | toJson }},{{ " " }}
+{{- end -}}
 {{- end }}
 
 {{/* The database members, {masters: [{address, node}]}: those of MASTER_NODES, else the nodes with the label. *address* is the one that a pod
@@ -189,7 +204,7 @@ imagePullPolicy: {{ .Values.image.pullPolicy }}
 {{- define "ovnloom.removeCni" -}}
 - name: remove-cni
   {{- include "ovnloom.containerImage" . | nindent 2 }}
-  command: [/kube-ovn/install-cni.sh, --remove]
+  command: [{{ include "ovnloom.imageGuard" . }}/kube-ovn/install-cni.sh, --remove]
   securityContext:
     {{- include "ovnloom.cniRights" . | nindent 4 }}
   {{- if include "ovnloom.askRuntime" . }}

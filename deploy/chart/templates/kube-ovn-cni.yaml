@@ -31,7 +31,7 @@ spec:
       initContainers:
         - name: install-cni
           {{- include "ovnloom.containerImage" . | nindent 10 }}
-          command: [/kube-ovn/install-cni.sh]
+          command: [{{ include "ovnloom.imageGuard" . }}/kube-ovn/install-cni.sh]
           securityContext:
             {{- include "ovnloom.cniRights" . | nindent 12 }}
           resources:

@@ -32,7 +32,7 @@ spec:
       containers:
         - name: ovn-central
           {{- include "ovnloom.containerImage" . | nindent 10 }}
-          command: [/kube-ovn/start-db.sh]
+          command: [{{ include "ovnloom.imageGuard" . }}/kube-ovn/start-db.sh]
           securityContext:
             runAsUser: 0  # Kubernetes gives capabilities to no other user
             readOnlyRootFilesystem: true

@@ -30,7 +30,7 @@ spec:
       containers:
         - name: openvswitch
           {{- include "ovnloom.containerImage" . | nindent 10 }}
-          command: [/kube-ovn/start-ovs.sh]
+          command: [{{ include "ovnloom.imageGuard" . }}/kube-ovn/start-ovs.sh]
           securityContext:
             {{- if or (eq .Values.networking.DATAPATH_TYPE "netdev") (index .Values "ovs-ovn").privileged }}
             privileged: true  # netdev needs /dev/net/tun: devices are given to privileged containers only
