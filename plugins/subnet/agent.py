@@ -35,7 +35,7 @@ class SubnetAgent(Plugin):
             return
         subnets = [(subnet, blocks) for subnet in view.list(SUBNETS) if (blocks := self._blocks(subnet, view))]
         yield from self._routes(node, subnets)
-        yield from self._nat(subnets)
+        yield from self._nat(node, subnets)
         if self.config.masquerade_services:
             yield from _services_on_vlans(view.list(SUBNETS), self.cluster.router)
         if any(subnet.spec.nat_outgoing for subnet, _ in subnets):
@@ -69,7 +69,7 @@ class SubnetAgent(Plugin):
         for subnet, blocks in subnets:
             yield from routes_to_pods(node, (block for block in blocks if str(block) not in join), mtu=subnet.spec.mtu)
 
-    def _nat(self, subnets: list[tuple[Subnet, tuple[Network, ...]]]) -> Iterator[HostState]:
+    def _nat(self, node: Node, subnets: list[tuple[Subnet, tuple[Network, ...]]]) -> Iterator[HostState]:
         service, masquerade = f'oifname "{NODE_LINK}" ct status dnat', "masquerade fully-random"
         if self.config.masquerade_services:
             yield NftRule("postrouting", SERVICES, f"{service} fib saddr type local {masquerade}")
@@ -80,7 +80,8 @@ class SubnetAgent(Plugin):
                 yield NftSet(f"subnets{version}", version, frozenset(block for block, _ in every))
             if self.config.masquerade_services:
                 # A client outside keeps its address (externalTrafficPolicy: Local) where the answer comes back by this node.
-                yield NftSet(f"distributed{version}", version, frozenset(b for b, spec in every if spec.gateway_type == "distributed"))
+                here = (b for b, spec in every if spec.gateway_type == "distributed" or _is_submariners_gateway(node, spec.gateway_node))
+                yield NftSet(f"distributed{version}", version, frozenset(here))
                 yield NftRule("postrouting", SERVICES, f"{service} {word} saddr @subnets{version} {masquerade}")
                 yield NftRule("postrouting", SERVICES, f"{service} {word} daddr != @distributed{version} {masquerade}")
             if outgoing:
@@ -99,6 +100,12 @@ def _services_on_vlans(subnets: Iterable[Subnet], router: str) -> Iterator[HostS
         if listed := frozenset(str(block) for block in blocks if block.version == version):
             yield NftSet(f"vlans{version}", version, listed)
             yield NftRule("postrouting", SERVICES, f"ct status dnat {word} daddr @vlans{version} masquerade fully-random")
+
+
+def _is_submariners_gateway(node: Node, gateway_nodes: str) -> bool:
+    """Whether *node* is the gateway of Submariner and the only one in a Subnet's ``gatewayNode``. Pods of other clusters come in there."""
+    names = {entry.partition(":")[0].strip() for entry in gateway_nodes.split(",")} - {""}
+    return node.metadata.labels.get(SUBMARINER_GATEWAY) == "true" and names == {node.metadata.name}
 
 
 def _no_nat_to_other_clusters(node: Node) -> Iterator[HostState]:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import re
+from hashlib import sha256
 from typing import Any
 
 import msgspec
@@ -75,7 +76,15 @@ class MigrationState(Fields):
     failed: bool = False
 
 
+class InterfaceStatus(Fields):
+    name: str = ""
+    mac: str = ""
+    pod_interface_name: str = ""
+
+
 class InstanceStatus(Fields):
+    phase: str = ""
+    interfaces: tuple[InterfaceStatus, ...] = ()
     node_name: str = ""
     migration_state: MigrationState | None = None
 
@@ -91,12 +100,30 @@ class Instance(Object):
         """The guest's source MAC address on the pod's ``eth0``; empty if it uses the pod's or is behind NAT."""
         primary = {network.name for network in self.spec.networks if network.is_primary}
         bridged = (one for one in self.spec.domain.devices.interfaces if one.name in primary and one.masquerade is None)
-        digits = re.sub("[-:.]", "", next((interface.mac_address for interface in bridged), ""))
-        return bytes.fromhex(digits).hex(":") if re.fullmatch("[0-9a-fA-F]{12}", digits) else ""
+        return _with_colons(next((interface.mac_address for interface in bridged), ""))
+
+    @property
+    def bridged(self) -> set[str]:
+        """The names of the interfaces on which the guest sends with its own addresses."""
+        return {interface.name for interface in self.spec.domain.devices.interfaces if interface.masquerade is None}
+
+    def running_mac(self, pod_interface: str) -> str:
+        """The MAC address with which the running guest sends on a further interface of its pod; empty if none is reported."""
+        for interface in self.status.interfaces:
+            names = (interface.pod_interface_name, f"pod{sha256(interface.name.encode()).hexdigest()[:11]}")
+            if pod_interface and pod_interface in names and interface.name in self.bridged:
+                return _with_colons(interface.mac)
+        return ""
+
+
+def _with_colons(mac: str) -> str:
+    digits = re.sub("[-:.]", "", mac)
+    return bytes.fromhex(digits).hex(":") if re.fullmatch("[0-9a-fA-F]{12}", digits) else ""
 
 
 class MigrationSpec(Fields):
     vmi_name: str = ""
+    receive: dict[str, Any] | None = None  # the guest comes from another Namespace or cluster
 
 
 class MigrationStatus(Fields):

@@ -12,7 +12,7 @@ from msgspec.structs import replace
 
 from ovnloom.plugins.subnet.kubevirt import INSTANCES, MIGRATION_UID, MIGRATIONS, VIRTUAL_MACHINES, Instance, Migration, MigrationState
 from ovnloom.sdk import IPS, PODS, AddressLease, AddressRequest, Invalid, Pod, View, older_first
-from ovnloom.sdk.attachments import recorded_providers
+from ovnloom.sdk.attachments import attachments, recorded_providers
 from ovnloom.sdk.names import MAC_ADDRESS, MACHINE_PODS, machine_of, pod_or_vm_uid, pod_port, port_of
 
 INDEX = "machine"  # of pods
@@ -53,10 +53,15 @@ def _pods_of_instance(instance: Instance, pods: Sequence[Pod], view: View) -> Se
 
 
 def _runs_on_target(instance: Instance, state: MigrationState, view: View) -> bool:
-    """Whether the guest runs on the target node. With masquerade, OVN sees no RARP from it, so the earliest sign counts."""
-    migration = _migration(state.migration_uid, instance, view)
-    if state.failed or (migration and migration.failed):
+    """Whether the guest runs on the target node. With masquerade, OVN sees no RARP from it, so the earliest sign counts.
+
+    A migration can be ``Failed`` while QEMU completes it, so only the instance can say that the guest has stayed.
+    """
+    if state.target_node and state.target_node == instance.status.node_name:
+        return True
+    if state.failed:
         return False
+    migration = _migration(state.migration_uid, instance, view)
     return bool(state.running_on_target_since) or state.completed or (migration is not None and migration.succeeded)
 
 
@@ -122,7 +127,10 @@ def explain(namespace: str, name: str, view: View) -> Iterator[str]:
 
 
 def wait_for_kubevirt(pod: Pod, view: View) -> None:
-    """Waits for the objects for which KubeVirt has created the new *pod*: they arrive through other watches, possibly later."""
+    """Waits for the objects for which KubeVirt has created the new *pod*: they arrive through other watches, possibly later.
+
+    Warns if they ask for what cannot work.
+    """
     meta = pod.metadata
     if (machine := machine_of(meta)) is None or has_started_or_is_ending(pod) or recorded_providers(meta.annotations):
         return
@@ -133,6 +141,8 @@ def wait_for_kubevirt(pod: Pod, view: View) -> None:
             view.require_fresh(VIRTUAL_MACHINES, pod)
     elif MIGRATION_UID in meta.labels and _migration(meta.labels[MIGRATION_UID], instance, view) is None:
         view.require_fresh(MIGRATIONS, pod)
+    else:
+        _warn_of_foreign_guest(pod, instance, view)
 
 
 def has_started_or_is_ending(pod: Pod) -> bool:
@@ -161,6 +171,41 @@ def with_mac_of_guest(request: AddressRequest, pod: Pod, view: View) -> AddressR
     return replace(request, mac=mac, field=request.field if request.addresses else f"{MAC_FIELD} of the virtual machine")
 
 
+def with_running_mac(request: AddressRequest, pod: Pod, interface: str, view: View) -> AddressRequest:
+    """Adds the guest's MAC address to the *request* for a further *interface* of a migration's target. KubeVirt applies a changed
+    ``networkName`` by a migration, so the port is new, but the guest keeps its address.
+    """
+    if request.recorded or request.mac or MIGRATION_UID not in pod.metadata.labels or (instance := _instance_of(pod, view)) is None:
+        return request
+    if not (mac := instance.running_mac(interface) or _mac_in_source(pod, interface, instance, view)):
+        return request
+    return replace(request, mac=mac, field=request.field if request.addresses else "status.interfaces[].mac of the virtual machine")
+
+
+def _mac_in_source(pod: Pod, interface: str, instance: Instance, view: View) -> str:
+    """The MAC address of the port behind *interface* of the pod that the guest leaves for *pod*."""
+    for source in pods_of_machine(pod.metadata.namespace, instance.metadata.name, view)[:1]:
+        for network in attachments(source, view).networks if source.metadata.uid != pod.metadata.uid else ():
+            if interface and network.selection and network.selection.interface == interface:
+                lease = view.lease(port_of(source.metadata, network.provider))
+                return lease.mac if lease else ""
+    return ""
+
+
+def _warn_of_foreign_guest(pod: Pod, instance: Instance, view: View) -> None:
+    """Ports belong to a machine of one Namespace, so a guest from elsewhere finds other addresses than those that it has."""
+    if not instance.bridged or not (uid := pod.metadata.labels.get(MIGRATION_UID)):
+        return
+    migration = _migration(uid, instance, view)
+    if instance.status.phase == "WaitingForSync" or (migration and migration.spec.receive is not None):
+        view.warn(
+            f"virtual machine {instance.metadata.name} migrates from another Namespace or cluster and gets new ports, but its guest keeps "
+            f"the old addresses on {', '.join(sorted(instance.bridged))}, so nothing reaches it; restart it after the migration, or use "
+            f"masquerade. In the same Subnet, {MAC_FIELD} keeps the migration from starting",
+            "AddressesDoNotMigrate",
+        )
+
+
 def mac_mismatch(pod: Pod, lease: AddressLease, view: View) -> str:
     """A message if the guest's MAC address differs from that in *lease*, the lease of ``eth0``; else empty."""
     if (mac := _mac_of_guest(pod, view)) in ("", lease.mac) or not lease.in_ovn:
@@ -172,6 +217,8 @@ def mac_mismatch(pod: Pod, lease: AddressLease, view: View) -> str:
 
 
 def _mac_of_guest(pod: Pod, view: View) -> str:
-    if (machine := machine_of(pod.metadata)) and (instance := view.get(INSTANCES, machine.name, pod.metadata.namespace)):
-        return instance.primary_mac
-    return ""
+    return instance.primary_mac if (instance := _instance_of(pod, view)) else ""
+
+
+def _instance_of(pod: Pod, view: View) -> Instance | None:
+    return view.get(INSTANCES, machine.name, pod.metadata.namespace) if (machine := machine_of(pod.metadata)) else None

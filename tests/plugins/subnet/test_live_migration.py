@@ -206,6 +206,24 @@ def test_a_machine_stays_and_moves_at_the_next_attempt_while_the_first_target_li
     assert db.addresses == addresses and not db.cluster.failures
 
 
+@pytest.mark.parametrize("news", [kubevirt.guest_resumed(), kubevirt.completed("n2"), kubevirt.running_on("n2")])
+def test_a_guest_arrives_although_its_migration_has_failed(db: Machine, news: Manifest) -> None:
+    db.schedule("n2")
+    db.hand_over()
+    db.phase("Failed")
+    db.report(news)
+    db.assert_on(db.target)
+
+
+@pytest.mark.parametrize("binding", ["bridge", "masquerade"])
+def test_a_guest_from_another_namespace_is_warned_of_its_addresses(cluster: FakeCluster, binding: str) -> None:
+    db = Machine(cluster)
+    db.instance = db._with_uid(kubevirt.instance("db", "lab", binding))
+    db.report({"phase": "WaitingForSync"})
+    db.schedule("n2")
+    assert any(failure.reason == "AddressesDoNotMigrate" for failure in cluster.failures) == (binding == "bridge")
+
+
 def test_a_migration_ends_while_no_controller_runs(db: Machine) -> None:
     addresses = db.addresses
     db.schedule("n2")
