@@ -305,7 +305,8 @@ def test_the_page_of_values_is_complete() -> None:
 def test_another_cni_plugin_may_be_the_first() -> None:
     objects = render(cni_conf={"NON_PRIMARY_CNI": True})
     settings = configuration(objects)
-    assert settings["cluster"]["nonPrimaryCni"] is True and "service" not in settings["plugins"]
+    assert settings["cluster"]["nonPrimaryCni"] is True and {"service", "nat"} <= set(map(str, settings["plugins"]))
+    assert "natgateway" in str(settings["plugins"]) and "egressgateway" not in str(settings["plugins"])
     assert load(CONTROLLER, Config.model_validate(settings)).plugins, "none is left that needs it"
     settings = configuration(render())
     assert "nonPrimaryCni" not in settings["cluster"] and "service" in settings["plugins"]

@@ -1,5 +1,5 @@
-{{/* What is enabled: config.plugins, with what config.morePlugins says of them, and then its others. One that is null there is off. */}}
-{{- define "ovnloom.pluginList" -}}
+{{/* What is asked for: config.plugins, with what config.morePlugins says of them, and then its others. One that is null there is off. */}}
+{{- define "ovnloom.wantedPlugins" -}}
 {{- $more := deepCopy (.Values.config.morePlugins | default dict) -}}{{- $list := list -}}
 {{- if and .Values.func.ENABLE_IC (not (hasKey $more "interconnect")) }}{{ $_ := set $more "interconnect" dict }}{{ end -}}
 {{- range .Values.config.plugins -}}
@@ -11,11 +11,30 @@
 {{- else }}{{ $list = append $list . }}{{ end -}}
 {{- end -}}
 {{- range $name, $section := $more }}{{ if kindIs "map" $section }}{{ $list = append $list (dict $name $section) }}{{ end }}{{ end -}}
-{{- if .Values.cni_conf.NON_PRIMARY_CNI }}{{ $list = without $list "service" "nat" "loadbalancer" "vpcdns" "natgateway" "egressgateway" }}{{ end -}}{{/* Services are the first plugin's; the others need ours */}}
-{{- if eq (toString .Values.func.ENABLE_LB) "false" -}}{{/* service, and those that require it */}}
-{{- $kept := list -}}
-{{- range $list }}{{ if not (has (kindIs "string" . | ternary . (first (keys (kindIs "string" . | ternary dict .)))) (list "service" "nat" "loadbalancer" "vpcdns")) }}{{ $kept = append $kept . }}{{ end }}{{ end -}}
-{{- $list = $kept -}}
+{{- toYaml $list -}}
+{{- end }}
+
+{{/* The plugins that cannot work with the other values, and why. */}}
+{{- define "ovnloom.leftOut" -}}
+{{- if eq (toString .Values.func.ENABLE_LB) "false" }}
+{{- range list "service" "nat" "loadbalancer" "vpcdns" }}
+{{ . }}: func.ENABLE_LB is false, and it needs OVN's load balancers
+{{- end }}
+{{- end }}
+{{- if or .Values.cni_conf.NON_PRIMARY_CNI (.Values.config.cluster | default dict).nonPrimaryCni }}
+{{- range list "loadbalancer" "vpcdns" "egressgateway" }}
+{{- if or (eq . "egressgateway") (ne (toString $.Values.func.ENABLE_LB) "false") }}
+{{ . }}: it needs the default network of Pods, which with cni_conf.NON_PRIMARY_CNI is the other CNI plugin's
+{{- end }}
+{{- end }}
+{{- end }}
+{{- end }}
+
+{{/* What is enabled. */}}
+{{- define "ovnloom.pluginList" -}}
+{{- $off := include "ovnloom.leftOut" . | fromYaml -}}{{- $list := list -}}
+{{- range include "ovnloom.wantedPlugins" . | fromYamlArray -}}
+{{- if not (hasKey $off (kindIs "string" . | ternary . (first (keys (kindIs "string" . | ternary dict .))))) }}{{ $list = append $list . }}{{ end -}}
 {{- end -}}
 {{- toYaml $list -}}
 {{- end }}
