@@ -137,13 +137,18 @@ def _answer_bfd(family: Family, *, check_external_link: bool) -> Iterator[str]:
 
 
 def _filter_and_translate(families: Iterable[Family], forwarding: Forwarding) -> Iterator[PodNetworkState]:
-    """Hosts outside may open connections only to the sources that keep their addresses."""
+    """Hosts outside may open connections only to the sources that keep their addresses.
+
+    These are not tracked: a connection would stay as it began, with or without SNAT, after its source has changed to the other kind.
+    """
+    untracked: list[str] = []
     outward, inward = f'iifname "{INTERNAL}" oifname "{EXTERNAL}"', f'iifname "{EXTERNAL}" oifname "{INTERNAL}"'
     forward_rules, snat_rules = [f"{inward} ct state established,related accept"], []
     for family in families:
         ip, routed = family.ip, f"routed{family.version}"
         yield NftMap(routed, f"ipv{family.version}_addr", interval=True)
         yield from (NftElement(routed, (source,)) for source in forwarding.routed if net.network(source).version == family.version)
+        untracked += (f'iifname "{link}" {ip} {end} @{routed} notrack' for link, end in ((INTERNAL, "saddr"), (EXTERNAL, "daddr")))
         bfd_answer = f'oifname "{INTERNAL}" {ip} daddr {MONITOR_BLOCKS[family.version]} ct state untracked'
         forward_rules += (
             f"{inward} {ip} daddr @{routed} accept",
@@ -152,5 +157,6 @@ def _filter_and_translate(families: Iterable[Family], forwarding: Forwarding) ->
         )
         snat_rules.append(f"{outward} {ip} saddr != @{routed} snat {ip} to {family.outside.address} fully-random")
     forward_rules += (f"{outward} ct state != invalid accept", "drop")  # the kernel would not translate an invalid packet
+    yield NftChain("untracked", tuple(untracked), "type filter hook prerouting priority raw + 1")
     yield NftChain("forward", tuple(forward_rules), "type filter hook forward priority filter")
     yield NftChain("postrouting", tuple(snat_rules), "type nat hook postrouting priority srcnat")

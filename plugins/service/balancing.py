@@ -62,6 +62,8 @@ class Balancer:
 
     Where backends differ by node, *variables* say them for each chassis, by names that *vips* mention (``^name``). Then all VIPs are of
     one *family*, and those of IPv6 are variables, too: ovn-nb(5), "Load_Balancer", ``options:template``.
+
+    *cuts_connections*: those with a backend end when it is removed. UDP flows always do.
     """
 
     name: str
@@ -72,6 +74,7 @@ class Balancer:
     probes: Mapping[str, str] = field(default_factory=dict, hash=False)
     family: int = 0
     variables: Mapping[str, Mapping[str, str]] = field(default_factory=dict, hash=False)
+    cuts_connections: bool = False
 
 
 def rule_targets(rule: SwitchLbRule, view: View) -> list[Target]:
@@ -84,8 +87,17 @@ def rule_targets(rule: SwitchLbRule, view: View) -> list[Target]:
         places = listed(rule, view)
         answering = {where for where, place in places.items() if place.held or not place.subnets}
         answered = {where.version for where in answering}
-        return [Target(a, ports, vpc=place.vpc) for a, place in places.items() if a in answering or a.version not in answered]
+        asked = rule.metadata.annotations.get(LOGICAL_ROUTER, "")
+        kept = ((where, place) for where, place in places.items() if where in answering or where.version not in answered)
+        return [Target(where, ports, lease=_pod_at(where, place, asked, view), vpc=place.vpc) for where, place in kept]
     return targets("/".join(rule.service), view, headless=True)
+
+
+def _pod_at(where: Address, place: Place, vpc: str, view: View) -> AddressLease | None:
+    """The lease of the pod that has the address *where* on a port of OVN. If several have, that of the one in *vpc*."""
+    subnets = (subnet for name in place.subnets if (subnet := view.get(SUBNETS, name)) and subnet.spec.vpc == (place.vpc or vpc))
+    leases = (view.holder(subnet.metadata.name, str(where)) for subnet in subnets)
+    return next((lease for lease in leases if lease and lease.in_ovn and lease.uid and lease.owner.resource == PODS.resource), None)
 
 
 def has_namespace(rule: SwitchLbRule, view: View) -> bool:

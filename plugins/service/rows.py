@@ -75,8 +75,8 @@ def on_switch(subnet: str, vpc: str) -> SetElement:
 def balancer_rows(made: Balancer, vpc: str) -> Iterator[Contribution]:
     """The row without its VIPs, which are said one by one: a change of one writes that one only."""
     options = {"reject": "true", "event": "false", "hairpin_snat_ip": " ".join(HAIRPIN_IPS.values())}
-    if made.protocol == "udp":
-        # a client without connections goes on sending from the same port to an endpoint that is gone
+    if made.protocol == "udp" or made.cuts_connections:
+        # without this, a client without connections goes on sending from the same port to an endpoint that is gone
         options["ct_flush"] = "true"
     if made.family:
         options |= {"template": "true", "address-family": f"ipv{made.family}"}
@@ -129,9 +129,12 @@ def rule_balancers(rule: SwitchLbRule, found: Iterable[Target], vpc: str, leases
         for t in here
         if t.lease and t.address.version == 4 and (probe_lease := leases.get(t.lease.subnet)) and probe_lease.v4
     }
+    if any(t.address.version == 4 and str(t.address) not in probes for t in here if t.ready):
+        probes = {}  # OVN gives a backend without a health check no traffic if others have one
     addresses, ports = rule.addresses, rule.ports
     affinity = ClientIp().timeout_seconds if rule.spec.session_affinity == "ClientIP" else 0
-    for made in build_balancers(f"switch-lb-rule:{rule.metadata.name}", ports, lambda port: addresses, here, affinity):
+    for built in build_balancers(f"switch-lb-rule:{rule.metadata.name}", ports, lambda port: addresses, here, affinity):
+        made = replace(built, cuts_connections=bool(rule.spec.endpoints))  # a selected pod that shuts down may finish its connections
         if probes and made.protocol in ("tcp", "udp"):
             own = [p for p in ports if p.protocol.lower() == made.protocol]
             yield replace(made, checked=tuple(socket(a, p.port) for p in own for a in addresses if a.version == 4), probes=probes)

@@ -19,6 +19,7 @@ from ovnloom.core.ovn.ops import Update
 from ovnloom.core.ovn.session import Session
 from ovnloom.core.trace.flows import MARK, Probe
 from ovnloom.core.trace.live import Database
+from ovnloom.plugins.acl.model import NETWORK_POLICIES
 from ovnloom.plugins.egressgateway.agent import EgressGatewayAgent
 from ovnloom.sdk import PODS
 from ovnloom.sdk.names import ANNOTATION, IP_ADDRESS, LOGICAL_SWITCH
@@ -36,13 +37,14 @@ pytestmark = [pytest.mark.node, pytest.mark.ovn]
 
 ROUTER, FAR, PORT = ("172.18.0.1", "fd00:18::1"), ("198.51.100.1", "2001:db8:100::1"), 4000  # FAR is behind ROUTER
 A, B = ("172.18.0.2", "fd00:18::2"), ("172.18.0.3", "fd00:18::3")  # the replicas, from outside
+WIRED = ("172.18.0.100", "fd00:18::100")  # a Pod on the replicas' VLAN
 STATEFUL = [{"direction": "to-lport", "priority": 1000, "match": "ip", "action": "allow-related"}]
 
 
-def new_socket(space: str, target: str) -> socket.socket:
+def new_socket(space: str, target: str, kind: int = socket.SOCK_STREAM) -> socket.socket:
     made = list[socket.socket]()
     with netns.opened(f"/run/netns/{space}") as namespace:
-        in_namespace(namespace, lambda: made.append(socket.socket(socket.AF_INET6 if ":" in target else socket.AF_INET)))
+        in_namespace(namespace, lambda: made.append(socket.socket(socket.AF_INET6 if ":" in target else socket.AF_INET, kind)))
     return made[0]
 
 
@@ -272,7 +274,9 @@ async def test_on_a_vlan_a_reply_may_come_back_by_the_other_replica(ovn: Ovn, co
     start(world, "a", "n1")
     start(world, "b", "n2")
     world.apply(pod("web", TEAM, "n1"), pod("db", TEAM, "n1", annotations={LOGICAL_SWITCH: "other"}), pod("dns", "default", "n1"))
+    world.apply(pod("wired", "default", "n1", annotations={LOGICAL_SWITCH: "vlan", IP_ADDRESS: ",".join(WIRED)}))
     far = [{"ipBlock": {"cidr": block}} for block in (f"{FAR[0]}/32", f"{FAR[1]}/128", f"{ROUTER[0]}/32", f"{ROUTER[1]}/128")]
+    far += [{"ipBlock": {"cidr": block}} for block in (f"{WIRED[0]}/32", f"{WIRED[1]}/128")]
     only_far = {"podSelector": {}, "policyTypes": ["Ingress", "Egress"], "ingress": [{"from": far}], "egress": [{"to": far}]}
     world.apply(
         {"apiVersion": "networking.k8s.io/v1", "kind": "NetworkPolicy", "metadata": {"name": "far", "namespace": TEAM}, "spec": only_far},
@@ -288,17 +292,22 @@ async def test_on_a_vlan_a_reply_may_come_back_by_the_other_replica(ovn: Ovn, co
         for number in (1, 2):
             nodes.node(number)
         nodes.vsctl("n1", "add-port", "br-int", "ovn0", "--", "set", "Interface", "ovn0", "type=internal", "external_ids:iface-id=node-n1")
+        replicas = {}
         for name in "ab":
             space, external_addresses = attach_on_vlan(nodes, world, name)
-            apply(f"/run/netns/{space}", world.pod_network(EgressGatewayAgent, name, TEAM))
+            replicas[name] = f"/run/netns/{space}"
+            apply(replicas[name], world.pod_network(EgressGatewayAgent, name, TEAM))
+        wired = attach(nodes, world, "wired", "default")
         for block, hop in zip(("10.84.0.0/15", "fd00:84::/31"), external_addresses, strict=True):  # out by a, and back by b
-            sh("ip", "-n", nodes.outside, "route", "add", block, "via", hop)
+            for server in (nodes.outside, wired):
+                sh("ip", "-n", server, "route", "add", block, "via", hop)
         spaces = {name: attach(nodes, world, name) for name in ("web", "db")}
         ovn.nbctl("--timeout=60", "--wait=hv", "sync")
-        with serving(spaces["web"]), serving(spaces["db"]):
+        with serving(spaces["web"]), serving(spaces["db"]), serving(wired):
             for name, space in spaces.items():
                 for index, family in enumerate((4, 6)):
                     assert seen_as(space, FAR[index], 20) == address(world, name, family)
+                    assert seen_as(space, WIRED[index], 20) == address(world, name, family)
                     assert seen_as(nodes.outside, address(world, name, family), 20) == ROUTER[index]
             assert not seen_as(spaces["web"], address(world, "db")), "the NetworkPolicy is in force"
 
@@ -317,3 +326,20 @@ async def test_on_a_vlan_a_reply_may_come_back_by_the_other_replica(ovn: Ovn, co
             assert asked == ["flows on n1", *["flows on n2"] * (replica == "b")] and comparison.agree, said
             assert f"then: Pod {replica} " in said
         assert followed == {"a", "b"}, "the trace follows the replica that the sender's node chooses"
+
+        world.delete(NETWORK_POLICIES, "far", TEAM)
+        with new_socket(spaces["db"], FAR[0], socket.SOCK_DGRAM) as sender, new_socket(nodes.outside, FAR[0], socket.SOCK_DGRAM) as host:
+            host.bind((FAR[0], PORT))
+            host.settimeout(20)
+            sender.settimeout(20)
+            for snat in (False, True, False):
+                world.apply({**routed, "spec": {**routed["spec"], "policies": [{"subnets": ["other"], "snat": snat}]}})
+                await recorder.write(session)
+                for name, path in replicas.items():
+                    apply(path, world.pod_network(EgressGatewayAgent, name, TEAM))
+                ovn.nbctl("--timeout=60", "--wait=hv", "sync")
+                sender.sendto(b"?", (FAR[0], PORT))
+                _, source = host.recvfrom(9)
+                host.sendto(b"!", source)
+                assert sender.recv(9) == b"!"
+                assert (source[0] != address(world, "db")) == snat, "a flow that keeps its port follows the change"

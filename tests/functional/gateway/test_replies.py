@@ -7,14 +7,13 @@ from contextlib import ExitStack, suppress
 
 import pytest
 
-from ovnloom.agent import netns
 from ovnloom.plugins.egressgateway.agent import EgressGatewayAgent
 from ovnloom.sdk.names import ALLOW_ANY_SENDER, ANNOTATION, IP_ADDRESS, LOGICAL_SWITCH
 from ovnloom.sdk.testing import FakeCluster, pod
-from tests.agent.node import in_namespace, need_node, sh
+from tests.agent.node import need_node, sh
 from tests.agent.pod_network import apply as apply_in_pod
 from tests.functional.acl.tracing import Recorder
-from tests.functional.egressgateway.test_packets import PORT, attach, attach_on_vlan, seen_as, serving
+from tests.functional.egressgateway.test_packets import PORT, attach, attach_on_vlan, new_socket, seen_as, serving
 from tests.functional.ovn.conftest import Open
 from tests.functional.ovn_server import Ovn
 from tests.functional.vpc.site import Site, answers, site
@@ -43,14 +42,9 @@ def external(number: int) -> tuple[str, str]:
 
 def echoed(client_space: str, target: str, server_space: str, size: int) -> bool:
     """Whether a datagram to *target* is answered from there with one of *size* bytes."""
-    sockets = list[socket.socket]()
-    with ExitStack() as stack:
-        for space in (client_space, server_space):
-            with netns.opened(f"/run/netns/{space}") as namespace:
-                family = socket.AF_INET6 if ":" in target else socket.AF_INET
-                in_namespace(namespace, lambda: sockets.append(socket.socket(family, socket.SOCK_DGRAM)))  # noqa: B023
-            stack.enter_context(sockets[-1]).settimeout(1)
-        client, server = sockets
+    with new_socket(client_space, target, socket.SOCK_DGRAM) as client, new_socket(server_space, target, socket.SOCK_DGRAM) as server:
+        client.settimeout(1)
+        server.settimeout(1)
         server.bind(("", PORT))
         client.connect((target, PORT))
         for _ in range(5):

@@ -101,6 +101,18 @@ def test_health_checks_can_be_turned_off_and_everything_goes(world: FakeCluster)
     assert world.get(SERVICES, "slr-front", "shop") is None
 
 
+def test_listed_pods_are_checked_unless_another_address_cannot_be(world: FakeCluster) -> None:
+    address, _ = answering(world)
+    world.apply(rule(endpoints=[address]))
+    row = world.rows("Load_Balancer")[LB]
+    assert row["ip_port_mappings"][address].startswith("p.shop:") and len(world.rows("Load_Balancer_Health_Check")) == 1
+    assert row["options"]["ct_flush"] == "true", "an address that is taken off the list loses its connections"
+    writes, other = world.database.transactions, world.restarted()
+    assert (other.database.transactions, other.writes) == (writes, [])
+    other.apply(rule(endpoints=[address, "203.0.113.7"]))
+    assert not other.rows("Load_Balancer_Health_Check"), "OVN would leave the host outside without traffic"
+
+
 def test_listed_addresses_and_both_families(world: FakeCluster) -> None:
     world.apply(rule(vip="10.0.0.5,fd00::5", endpoints=["10.16.0.9", "fd00::9", "10.16.0.8"]))
     assert vips(world, LB) == {"10.0.0.5:80": "10.16.0.8:8080,10.16.0.9:8080", "[fd00::5]:80": "[fd00::9]:8080"}
