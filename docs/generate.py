@@ -91,6 +91,7 @@ MODULES = {
     "Deployments that a plugin makes: `ovnloom.sdk.workloads`": "workloads",
     "The static routes of a Vpc: `ovnloom.sdk.routes`": "routes",
     "Replies that go back the way the request came: `ovnloom.sdk.replies`": "replies",
+    "Whether a node reaches a physical network: `ovnloom.sdk.uplinks`": "uplinks",
     "Label selectors: `ovnloom.sdk.selectors`": "selectors",
     "Clusters whose users distrust each other: `ovnloom.sdk.tenants`": "tenants",
     "OVN's databases in a worker: `ovnloom.sdk.ovn`": "ovn",

@@ -322,7 +322,9 @@ class SubnetPlugin(Plugin):
         requests = [machines.with_mac_of_guest(self._request(pod, view, attachment), pod, view) for attachment in needed]
         for attachment in wanted[len(needed) :]:
             try:
-                requests.append(replace_struct(self._request(pod, view, attachment), optional=True))
+                interface = attachment.selection.interface if attachment.selection else ""
+                request = machines.with_running_mac(self._request(pod, view, attachment), pod, interface, view)
+                requests.append(replace_struct(request, optional=True))
             except Invalid as invalid:
                 message = message_in_network(str(invalid), attachment.provider)
                 view.warn(f"network {attachment.selection}: {message}", INVALID_NETWORK)

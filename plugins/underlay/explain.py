@@ -51,7 +51,7 @@ def _describe_nodes(name: str, view: View) -> Iterator[str]:
     if (network := view.get(PROVIDER_NETWORKS, name)) is None:
         yield f"there is no ProviderNetwork {name}; create it"
         return
-    nodes = sorted(view.list(NODES), key=lambda node: (report_of(node, name).ready, node.metadata.name))
+    nodes = sorted(view.list(NODES), key=lambda node: (report_of(node, name).is_connected, node.metadata.name))
     included = [node for node in nodes if network.includes(node)]
     yield from (_describe_node(node, name, network) for node in included[:MAX_NODES])
     if len(included) > MAX_NODES:
@@ -72,6 +72,8 @@ def _describe_node(node: Node | None, name: str, network: ProviderNetwork | None
         return (
             f"node {node_name} is not in ProviderNetwork {name} yet (NIC {nic}): {report.error or 'its kube-ovn-cni has not reported why'}"
         )
+    if report.carrier_problem:
+        return f"node {node_name} is cut off from ProviderNetwork {name}: {report.carrier_problem}"
     bridge, nic = (nic, network.bridge) if network.spec.exchange_link_name else (network.bridge, nic)
     return f"node {node_name}: bridge {bridge}, NIC {nic}" + (f", MTU {report.mtu}" if report.mtu else "")
 

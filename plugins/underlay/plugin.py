@@ -132,8 +132,10 @@ class UnderlayPlugin(Plugin):
                 yield from self._default_network()
             case ProviderNetwork():
                 for node in view.list(NODES):  # so the status, too, is computed again when they change
-                    if warning := report_of(node, obj.metadata.name).warning:
-                        view.warn(f"node {node.metadata.name}: {warning}", "UplinkDegraded")
+                    report = report_of(node, obj.metadata.name)
+                    for reason, message in (("UplinkDegraded", report.warning), ("NoCarrier", report.carrier_problem)):
+                        if message:
+                            view.warn(f"node {node.metadata.name}: {message}", reason)
                 if any(True for _ in view.select(VLANS, "network", obj.metadata.name)):
                     yield Finalizer(key_of(PROVIDER_NETWORKS, obj))
             case Vlan():
@@ -247,6 +249,9 @@ class UnderlayPlugin(Plugin):
             if reason := self._why_unreachable(lease.subnet, pod, view):  # it was reachable when the pod got its address
                 view.warn(f"the pod is cut off from the physical network: {reason}", "ProviderNetworkNotReady")
             if vlan := view.get(VLANS, subnet.spec.vlan):
+                node = view.get(NODES, pod.spec.node_name)
+                if node and (problem := report_of(node, vlan.network).carrier_problem):
+                    view.warn(f"the pod is cut off from the physical network: on node {pod.spec.node_name}, {problem}", "NoCarrier")
                 annotations |= {
                     annotation_for(lease.provider, VLAN_ID): str(vlan.tag),
                     annotation_for(lease.provider, PROVIDER_NETWORK): vlan.network,
@@ -296,8 +301,8 @@ class UnderlayPlugin(Plugin):
     def _network_status(self, network: ProviderNetwork, view: View) -> Mapping[str, object]:
         name, errors = network.metadata.name, [*view.errors_of(key_of(PROVIDER_NETWORKS, network)), *_deletion_blockers(network, view)]
         nodes = [node for node in view.list(NODES) if network.includes(node)]
-        ready = [node.metadata.name for node in nodes if report_of(node, name).ready]
-        not_ready = [node.metadata.name for node in nodes if not report_of(node, name).ready]
+        ready = [node.metadata.name for node in nodes if report_of(node, name).is_connected]
+        not_ready = [node.metadata.name for node in nodes if not report_of(node, name).is_connected]
         return {
             "ready": bool(ready) and not not_ready,
             "readyNodes": ready,
@@ -320,6 +325,8 @@ def conflicting_vlan(vlan: Vlan, view: View) -> Vlan | None:
 def _node_condition(node: Node, network: str) -> Mapping[str, object]:
     """Whether *node* is in *network* and through which NIC, or why not."""
     report, name = report_of(node, network), node.metadata.name
+    if report.carrier_problem:
+        return condition("Ready", False, "NoCarrier", report.carrier_problem) | {"node": name}
     if report.ready:
         message = f"through {report.interface or 'its NIC'}, MTU {report.mtu or 'unknown'}" + (
             f"; but {report.warning}" if report.warning else ""

@@ -45,7 +45,8 @@ def _port(external_port: ExternalPort, view: View) -> str:
     lease, name = view.lease(external_port.name), external_port.subnet.metadata.name
     if lease is None:
         return f"has no address in the external Subnet {name} yet"
-    first, *others = [gateway.node for gateway in external.gateways(external_port, view)] or [""]
+    gateways = external.gateways(external_port, view)
+    first, *others = [gateway.node + (" (cut off from that network)" if gateway.cut_off else "") for gateway in gateways] or [""]
     if not first:
         return f"has the address {lease.text} in the external Subnet {name}, and no node that is a gateway"
     standby = f"; if it dies {' or '.join(others)} takes over" if others else ""

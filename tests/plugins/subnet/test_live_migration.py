@@ -215,6 +215,18 @@ def test_a_guest_arrives_although_its_migration_has_failed(db: Machine, news: Ma
     db.assert_on(db.target)
 
 
+def test_a_guest_keeps_its_mac_address_in_another_network(cluster: FakeCluster) -> None:
+    db = Machine(cluster)
+    cluster.apply(BLUE_NETWORK.replace("blue", "green").replace("10.30.", "10.31."))
+    db.start("n1", "bridge", "", **in_blue("storage"))
+    _, mac = db.addresses[f"{PORT}.{BLUE}"]
+    db.instance["spec"]["domain"]["devices"]["interfaces"].append({"name": "storage", "bridge": {}})
+    db.report({"interfaces": [{"name": "storage", "mac": mac}]})
+    db.migrate("n2", **{NETWORKS: in_blue("storage")[NETWORKS].replace("blue", "green")})
+    assert db.addresses[f"{PORT}.green.lab.ovn"][1] == mac
+    db.assert_on(db.target, port=f"{PORT}.green.lab.ovn")
+
+
 @pytest.mark.parametrize("binding", ["bridge", "masquerade"])
 def test_a_guest_from_another_namespace_is_warned_of_its_addresses(cluster: FakeCluster, binding: str) -> None:
     db = Machine(cluster)
