@@ -2,11 +2,11 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Iterator, Mapping
 from typing import NamedTuple
 
 from ovnloom.plugins.loadbalancer.model import SERVICES, Service
-from ovnloom.sdk import IPS, AddressLease, Invalid, RowKey, Subnet, View, older_first
+from ovnloom.sdk import IPS, SUBNETS, AddressLease, Invalid, RowKey, Subnet, View, net, older_first
 from ovnloom.sdk.names import LOGICAL_ROUTER
 
 PROTOCOLS = ("tcp", "udp", "sctp")
@@ -36,6 +36,12 @@ class Frontend(NamedTuple):
     @property
     def backends(self) -> set[Backend]:
         return _backends(self.balancers)
+
+    def backend_subnets(self, view: View) -> Iterator[Subnet]:
+        addresses = {net.address(backend.address) for backend in self.backends}
+        for subnet in view.select(SUBNETS, "vpc", self.vpc):
+            if any(block.contains(address) for block in subnet.applied_blocks for address in addresses):
+                yield subnet
 
 
 def lease_of(service: Service, view: View) -> AddressLease | None:
