@@ -38,6 +38,7 @@ class VpcNodePlugin(Plugin):
         services = sorted(self._services(view))
         yield rows.port(subnet)
         yield rows.acl(subnet)
+        yield from rows.marked_replies(subnet)
         yield from rows.policies(subnet, view.subnet_ports(subnet)[0], services)
         yield Annotations(key_of(SUBNETS, obj), {REACHED_THROUGH_NODE: ",".join(services)})
 
