@@ -27,13 +27,14 @@ def of_vpc(vpc: Vpc, cluster: ClusterConfig, view: View) -> Iterator[str]:
 
 def _peers(vpc: Vpc, view: View) -> Iterator[str]:
     problems = [*peerings.overlaps(vpc, view), *peerings.remote_problems(vpc, view)]
+    applied = peerings.without_link_local(vpc, view).spec
     for index, peering in enumerate(vpc.spec.vpc_peerings):
         if problem := next((message for message in problems if message.startswith(f"spec.vpcPeerings[{index}]")), None):
             yield f"is not a peer of Vpc {peering.remote_vpc}: {problem}"
             continue
-        networks = [side.network for side in peerings.local_addresses(peering)]
+        networks = [side.network for side in peerings.local_addresses(applied.vpc_peerings[index])]
         destinations = [
-            route.cidr for route in vpc.spec.static_routes if any(network.contains(net.address(route.next_hop_ip)) for network in networks)
+            route.cidr for route in applied.static_routes if any(network.contains(net.address(route.next_hop_ip)) for network in networks)
         ]
         reached = (
             f"reaches {', '.join(destinations)} there" if destinations else "no static route leads there: add one for each of its Subnets"

@@ -14,6 +14,7 @@ from msgspec.structs import replace
 
 from ovnloom.plugins.vpc.default_gateway import GatewayConfig, config_of, listed_nodes
 from ovnloom.plugins.vpc.model import OVN_EIPS, VLANS, VPCS, Vpc
+from ovnloom.plugins.vpc.rows import host_routes
 from ovnloom.sdk import (
     CONDITIONED_NODES,
     IPS,
@@ -221,6 +222,7 @@ def _rows(external_port: ExternalPort, lease: AddressLease, gateway_nodes: Seque
     }
     yield Row("Logical_Switch_Port", peer, RowKey("Logical_Switch", subnet.metadata.name).column("ports"))
     yield from untracked_at_localnet(subnet, lease.mac)
+    yield from host_routes(external_port.vpc, subnet.spec.gateway.split(","))  # other plugins reroute to this gateway
 
 
 def _mac(external_port: ExternalPort, view: View) -> str:

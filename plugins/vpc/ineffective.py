@@ -18,7 +18,7 @@ def ineffective_fields(vpc: Vpc, cluster: ClusterConfig, view: View) -> Iterator
     """A message for each such field. *vpc* must have passed validation."""
     subnets = list(view.select(SUBNETS, "vpc", vpc.metadata.name))
     yield from unmet_references(vpc, subnets, cluster, view)
-    external_ports = external.ports_of(vpc, cluster, view)
+    vpc, external_ports = peerings.without_link_local(vpc, view), external.ports_of(vpc, cluster, view)
     networks = (*subnets, *(external_port.subnet for external_port in external_ports))
     connected = [*peerings.networks(vpc), *(block for subnet in networks for block in subnet.blocks)]
     for join in (subnet for subnet in subnets if subnet.metadata.name == cluster.node_switch):
@@ -53,7 +53,7 @@ def _routes(vpc: Vpc, connected: NetworkSet | None) -> Iterator[str]:
         if (6 if ":" in prefix else 4) != hop.version:
             yield Wrong(f"{where}: {prefix} and {hop} are of different address families, so OVN ignores the route; use one family")
         elif connected and str(hop) not in connected:
-            yield f"{where}.nextHopIP: no Subnet of Vpc {name} has {hop}, so OVN ignores the route; use an address of its Subnets"
+            yield f"{where}.nextHopIP: {_why_unreachable(hop, name, 'route')}"
     seen: dict[tuple[int, str], int] = {}
     for index, policy in enumerate(spec.policy_routes):
         where = f"spec.policyRoutes[{index}]"
@@ -61,4 +61,10 @@ def _routes(vpc: Vpc, connected: NetworkSet | None) -> Iterator[str]:
             yield Wrong(f"{where}: has the priority and match of spec.policyRoutes[{first}], and only one of them counts; leave one out")
         for hop in map(net.address, policy.next_hops if policy.action == "reroute" else ()):
             if connected and str(hop) not in connected:
-                yield f"{where}.nextHopIP: no Subnet of Vpc {name} has {hop}, so OVN ignores the policy; use an address of its Subnets"
+                yield f"{where}.nextHopIP: {_why_unreachable(hop, name, 'policy')}"
+
+
+def _why_unreachable(hop: net.Address, vpc: str, row: str) -> str:
+    if peerings.LINK_LOCAL.contains(hop):
+        return f"{hop} is link-local, and not the localConnectIP of exactly one peer; give each peer its own, or use a Subnet's address"
+    return f"no Subnet of Vpc {vpc} has {hop}, so OVN ignores the {row}; use an address of its Subnets"

@@ -3,8 +3,12 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Mapping, Sequence
+from contextlib import suppress
+from hashlib import sha256
 from itertools import islice
 from typing import NamedTuple
+
+from msgspec.structs import replace
 
 from ovnloom.plugins.vpc.model import ROUTE_POLICIES, VPCS, NetworkSet, Peering, Vpc, block_of
 from ovnloom.sdk import SUBNETS, Row, RowKey, Subnet, Value, View, net, reserve_priority, shown
@@ -13,6 +17,7 @@ from ovnloom.sdk.names import APPLIED_CIDR, in_ovn
 TO_PEERS = reserve_priority("Logical_Router_Policy", 29600, "to the peers of a Vpc, before any way out")
 TO_PEERS_FROM_VLANS = reserve_priority("Logical_Router_Policy", 30055, "from pods on a VLAN to the peers of a Vpc, with overlayOnlyRouting")
 EXAMPLE = "169.254.0.1/30"
+LINK_LOCAL = net.network("fe80::/10")
 
 
 class PeeringAddress(NamedTuple):
@@ -23,6 +28,10 @@ class PeeringAddress(NamedTuple):
 
     def __str__(self) -> str:
         return f"{self.address}/{self.network.prefix}"
+
+    @property
+    def is_link_local(self) -> bool:
+        return LINK_LOCAL.contains(self.address)
 
 
 def local_addresses(peering: Peering) -> tuple[PeeringAddress, ...]:
@@ -61,7 +70,7 @@ def problems(vpc: Vpc) -> Iterator[str]:
         except ValueError as error:
             yield f"{where}.localConnectIP: {error}"
             continue
-        for side in local:
+        for side in (side for side in local if not side.is_link_local):
             if others := taken.overlapping([side.network]):
                 yield f"{where}.localConnectIP: {side} is in the network of {others[0]}; each needs its own"
             taken.add(where, [side.network])
@@ -134,6 +143,33 @@ def remote_problems(vpc: Vpc, view: View) -> Iterator[str]:
                 yield f"{where}.localConnectIP: {min(map(str, same))} is also used by Vpc {remote}; give each side its own"
 
 
+def without_link_local(vpc: Vpc, view: View) -> Vpc:
+    """*vpc* with unique local addresses in place of the link-local ones of its peerings, also where those are next hops.
+
+    Every port of a router is in fe80::/64, so OVN would send to such a next hop by any of them, and a policy cannot name a port.
+    A next hop that no peer has, or several, stays as it is.
+    """
+    name, peerings, peers_at = vpc.metadata.name, list[Peering](), dict[net.Address, list[str]]()
+    for peering in vpc.spec.vpc_peerings:
+        local, remote = local_addresses(peering), peering.remote_vpc
+        sides = [_unique_local(name, remote) if side.is_link_local else side for side in local]
+        peerings.append(replace(peering, local_connect_ip=_text(sides)))
+        if any(side.is_link_local for side in local) and (reverse := _reverse_peering(vpc, peering, view)):
+            with suppress(ValueError):  # reported on the other Vpc
+                for side in (side for side in local_addresses(reverse) if side.is_link_local):
+                    peers_at.setdefault(side.address, []).append(remote)
+    if peerings == vpc.spec.vpc_peerings:
+        return vpc
+
+    def next_hop(text: str) -> str:
+        peers = peers_at.get(net.address(text), ()) if net.is_address(text) else ()
+        return str(_unique_local(peers[0], name).address) if len(peers) == 1 else text
+
+    routes = [replace(route, next_hop_ip=next_hop(route.next_hop_ip)) for route in vpc.spec.static_routes]
+    policy_routes = [replace(policy, next_hop_ip=",".join(map(next_hop, policy.next_hops))) for policy in vpc.spec.policy_routes]
+    return replace(vpc, spec=replace(vpc.spec, vpc_peerings=peerings, static_routes=routes, policy_routes=policy_routes))
+
+
 def router_ports(vpc: Vpc, view: View) -> Iterator[Row]:
     """The router's port for each peering."""
     name = vpc.metadata.name
@@ -197,6 +233,13 @@ def _possible_overlaps(remote: str, local: Mapping[str, Sequence[net.Network]], 
 def _reverse_peering(vpc: Vpc, peering: Peering, view: View) -> Peering | None:
     other = view.get(VPCS, peering.remote_vpc)
     return next((reverse for reverse in other.spec.vpc_peerings if reverse.remote_vpc == vpc.metadata.name), None) if other else None
+
+
+def _unique_local(vpc: str, remote: str) -> PeeringAddress:
+    """The address of *vpc* in a /126 of fd00::/8 that follows from the two names."""
+    digest = sha256("/".join(sorted((vpc, remote))).encode()).digest()
+    address = net.text(6, int.from_bytes(b"\xfd" + digest[:15]) & ~3 | (1 if vpc < remote else 2))
+    return PeeringAddress(net.address(address), net.network(f"{address}/126"))
 
 
 def _suggested_remote_address(side: PeeringAddress) -> str:

@@ -88,6 +88,7 @@ class VpcPlugin(Plugin):
             list(unmet_references(obj, subnets, self.cluster, view))  # so that the status is computed again when what this reads changes
             is_default = obj.metadata.name == self.cluster.router
             yield Finalizer(key_of(VPCS, obj))
+            obj = peerings.without_link_local(obj, view)
             external_ports = external.ports_of(obj, self.cluster, view)
             has_external_neighbours = bool(obj.spec.vpc_peerings or external_ports) or any(
                 subnet.on_router and not subnet.routed_by_vpc for subnet in subnets

@@ -80,9 +80,14 @@ def policies(vpc: Vpc, hops_with_host_route: Container[str] = ()) -> Iterator[Ro
         if policy.action == "reroute":
             hops = tuple(str(address(hop)) for hop in policy.next_hops)
             columns["nexthops"] = hops
-            # without a host route to an IPv6 next hop, OVN 25.03 sends its neighbour solicitations to the wrong multicast group
-            yield from (_route(name, "dst-ip", f"{hop}/128", hop) for hop in hops if ":" in hop and hop not in hops_with_host_route)
+            yield from host_routes(name, (hop for hop in hops if hop not in hops_with_host_route))
         yield Row("Logical_Router_Policy", columns, ParentColumn(RowKey("Logical_Router", name), "policies"))
+
+
+def host_routes(router: str, next_hops: Iterable[str]) -> Iterator[Row]:
+    """A route to each IPv6 next hop of a policy. Without one, OVN 25.03 sends its neighbour solicitations to the wrong multicast group."""
+    hops = (str(address(hop)) for hop in next_hops if ":" in hop)
+    return (_route(router, "dst-ip", f"{hop}/128", hop) for hop in hops)
 
 
 def _route(

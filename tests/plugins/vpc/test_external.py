@@ -46,6 +46,15 @@ def test_the_router_has_a_port_outside(cluster: FakeCluster) -> None:
     assert "external-lime" not in again.rows("Logical_Switch_Port") and not status(again, "lime")["enableExternal"]
 
 
+def test_a_route_leads_to_the_ipv6_gateway(cluster: FakeCluster) -> None:
+    """Policies that reroute to it need one, whoever writes them."""
+    policy = {"priority": 5, "match": "ip6", "action": "reroute", "nextHopIP": "fd05::1"}
+    cluster.apply(*physical("six", "fd05::/64", tag=6))
+    for policies in ([], [policy]):
+        cluster.apply(lime(extraExternalSubnets=["six"], policyRoutes=policies))
+        assert "lime||dst-ip|fd05::1/128|fd05::1" in cluster.rows("Logical_Router_Static_Route") and not cluster.failures
+
+
 def test_nobody_gets_its_address_after_a_restart(cluster: FakeCluster) -> None:
     cluster.apply(lime())
     again = cluster.restarted()

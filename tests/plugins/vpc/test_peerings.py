@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from ipaddress import ip_interface
 from typing import Any
 
 import pytest
@@ -93,6 +94,23 @@ def test_each_peering_needs_its_own_network_and_vpc(cluster: FakeCluster) -> Non
     first, second = cluster.refused(manifest("Vpc", "east", vpcPeerings=twice))
     assert "'west' is in spec.vpcPeerings[0], too" in first
     assert "spec.vpcPeerings[1].localConnectIP: 169.254.0.2/29 is in the network of spec.vpcPeerings[0]" in second
+
+
+def test_link_local_next_hops_lead_to_their_peers(cluster: FakeCluster) -> None:
+    """OVN finds the port by the next hop, so that must be in the network of one port only."""
+    links = [{"remoteVpc": name, "localConnectIP": "fe80::1/10"} for name in ("east", "west")]
+    policy = {"priority": 5, "match": "ip6.dst == fd00:2::/64", "action": "reroute", "nextHopIP": "fe80::3"}
+    hub = manifest("Vpc", "hub", vpcPeerings=links, staticRoutes=[{"cidr": "fd00:1::/64", "nextHopIP": "fe80::2"}], policyRoutes=[policy])
+    cluster.apply(hub, manifest("Subnet", "c", vpc="hub", cidrBlock="fd00:3::/64"))
+    cluster.apply(peer("east", "hub", "fe80::2/10"), peer("west", "hub", "fe80::3/10"))
+    assert not message(cluster, "hub")
+    ports = {name: ip_interface(*row["networks"]) for name, row in cluster.rows("Logical_Router_Port").items() if row["peer"]}
+    assert ports["hub-east"].network == ports["east-hub"].network != ports["hub-west"].network == ports["west-hub"].network
+    assert len({port.ip for port in ports.values() if not port.is_link_local}) == 4
+    assert f"hub||dst-ip|fd00:1::/64|{ports['east-hub'].ip}" in cluster.rows("Logical_Router_Static_Route")
+    assert cluster.rows("Logical_Router_Policy")[f"hub|5|{policy['match']}"]["nexthops"] == {str(ports["west-hub"].ip)}
+    cluster.apply(peer("west", "hub", "fe80::2/10"))
+    assert "nextHopIP: fe80::2 is link-local, and not the localConnectIP of exactly one peer" in message(cluster, "hub")
 
 
 def test_vpcs_with_the_same_blocks_are_no_peers(cluster: FakeCluster) -> None:
