@@ -232,10 +232,10 @@ def certificate(
 
 @app.command()
 def trace(
-    source: Annotated[str, typer.Argument(metavar="SRC", help="Sender: NAMESPACE/POD, node/NAME or an address.")],
-    target: Annotated[str, typer.Argument(metavar="DST", help="Receiver: as the sender, or svc/NAMESPACE/NAME. Append :PORT for a port.")],
     nb: Nb,
     sb: Sb,
+    source: Annotated[str, typer.Argument(metavar="SRC", help="Sender: NAMESPACE/POD, node/NAME or an address.")] = "",
+    target: Annotated[str, typer.Argument(metavar="DST", help="Receiver: as the sender, or svc/NAMESPACE/NAME; with :PORT.")] = "",
     more: Annotated[list[str] | None, typer.Argument(hidden=True, help="Arguments of Kube-OVN's command: [MAC] [PROTO [PORT]].")] = None,
     proto: Annotated[str, typer.Option(help="tcp, udp, sctp or icmp. Default: tcp with a port, icmp without.")] = "",
     family: Annotated[int, typer.Option(help="IP version, 4 or 6, if both ends have both.")] = 0,
@@ -245,15 +245,18 @@ def trace(
     probes_then_flows: Annotated[
         bool, typer.Option("--probes-then-flows", help="Print the questions and an empty line, then read the answers from standard input.")
     ] = False,
+    stdin: Annotated[
+        bool, typer.Option("--stdin", help="Read lines SRC DST[:PORT] [PROTO] [4|6], and answer each in JSON, by desired state alone.")
+    ] = False,
     config: ConfigFile = None,
     kubeconfig: Kubeconfig = "",
     tls: TlsDir = "",
 ) -> None:
-    """Shows what happens to a packet, and which rule decides: by desired state, ovn-trace and the flows on nodes, and whether they agree.
+    """Shows what happens to a request and its reply, which rule decides, and whether ovn-trace and the flows on nodes agree.
 
     Ends with 0 if they agree, 1 if not, 3 if that cannot be said, 2 if the question is wrong.
     """
-    from ovnloom.cli.trace import command, report
+    from ovnloom.cli.trace import batch, command, report
 
     def from_caller(questions: str) -> str:
         print(questions, flush=True)
@@ -261,6 +264,12 @@ def trace(
 
     answers = _text_of(flows) if flows else None
     live = Live(nb, sb, kubeconfig, tls, config)
+    if bool(source) if stdin else not target:
+        raise ConfigError(["name SRC and DST, or give --stdin and neither"])
+    if stdin:
+        for answer in batch.answers(asyncio.run(command.make_tracer(live)), sys.stdin):
+            print(answer, flush=True)
+        return
     try:
         asked = command.TraceRequest.read(source, target, proto, family, more or ())
         if probes:

@@ -360,10 +360,11 @@ class ControllerHooks:
 
     @hookspec
     def trace(self, packet: Arrival, view: View) -> Iterable[Hop]:  # type: ignore[empty-body]
-        """What a pod of this plugin does with *packet*, for ``ovnloom trace``. Yield one ``Hop``, or nothing if the packet is not yours.
+        """What a pod or node does with *packet*, for ``ovnloom trace``. Yield one ``Hop``, or nothing if the packet is not yours.
 
-        It is called for a packet that OVN has delivered to a port, and for one from outside the cluster to an address that no port has. It
-        is called only on request, so it may look at every object.
+        It is called for a packet that OVN has delivered to a port, for a new connection on a node, and for a packet in a physical network
+        to an address that no port has. The trace translates replies back by itself. The hook is called only on request, so it may look at
+        every object.
 
         ```python
         from ovnloom.sdk import Arrival, Hop, Plugin, hookimpl, net

@@ -46,7 +46,7 @@ VERBS = {
         diagnose, "all|node NODE|subnet SUBNET|IPPorts tcp-ADDRESS-PORT,…", "parts, databases and packets: what does not work"
     ),
     "explain": from_ovnloom("explain", "KIND/NAMESPACE/NAME", "how far an object is on its way into the network, and what blocks it"),
-    "trace": Verb(trace, "SRC DST[:PORT] [--proto PROTOCOL] [-o json]", "what becomes of a packet, and who decided"),
+    "trace": Verb(trace, "SRC DST[:PORT] [--proto PROTOCOL] [-o json]", "what becomes of a request and its reply"),
     "ovn-trace": Verb(ovn_trace, "SRC ADDRESS [MAC] PACKET", "every table of it: icmp, tcp PORT, udp PORT, arp request or arp reply"),
     "tcpdump": Verb(tcpdump, "NAMESPACE/POD ARGS…", "what a pod sends and receives"),
     "env-check": Verb(env_check, "", "what is set on nodes that disturbs the network"),

@@ -9,13 +9,15 @@ from contextlib import suppress
 from itertools import takewhile
 
 from ovnloom.cli.kubectl_ko.cluster import Cluster
-from ovnloom.cli.kubectl_ko.controller import ovnloom_argv
+from ovnloom.cli.kubectl_ko.controller import ovnloom, ovnloom_argv
 from ovnloom.cli.kubectl_ko.ovn_trace import print_tables
 from ovnloom.cli.kubectl_ko.switch import switch_trace
 
 
 def trace(cluster: Cluster, words: list[str]) -> None:
     """The switch of each node that the packet meets is asked with the rights of the caller; the controller has none on nodes."""
+    if "--stdin" in words:
+        ovnloom("trace", cluster, words)
     if "arp" in words[2:4]:
         print_tables(cluster, words, with_switch=True)
         return

@@ -30,12 +30,14 @@ FAILURES = (Invalid, TraceFailed)
 async def make_tracer(live: Live) -> Tracer:
     """Raises ``ConfigError`` for what does not answer."""
     remote(live.sb, "--sb")
-    dry_run = await live.dry_run(live.settings())
+    settings = live.settings()
+    dry_run = await live.dry_run(settings)
     rows, macs = snapshot(dry_run.database.replica)
     dry_run.settle()
     network = LogicalNetwork(dry_run.engine.store, macs)
     southbound = Database(live.sb, certificates(live.tls))
-    return Tracer(network, Resolver(network, dry_run.caches), southbound, causes(network, rows), partial(hop, dry_run))
+    resolver = Resolver(network, dry_run.caches, settings, dry_run.engine.rendering.view())
+    return Tracer(network, resolver, southbound, causes(network, rows), partial(hop, dry_run))
 
 
 def hop(dry_run: DryRun, packet: Arrival) -> Hop | None:

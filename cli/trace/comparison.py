@@ -2,21 +2,20 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field, replace
+from functools import lru_cache
+from itertools import zip_longest
 
 from ovnloom.cli.trace.ends import TraceRequest
-from ovnloom.cli.trace.question import Resolver
-from ovnloom.core.errors import Invalid
+from ovnloom.cli.trace.journey import AskPlugins, Choice, Journey, Outcome, Passage, alternatives, travel
+from ovnloom.cli.trace.question import ON_GATEWAY, Resolver
 from ovnloom.core.trace import flows, live
 from ovnloom.core.trace.flows import Answer, Probe
-from ovnloom.core.trace.hop import Arrival, Hop
+from ovnloom.core.trace.hop import Hop
 from ovnloom.core.trace.live import Binding, Database, TraceResult
 from ovnloom.core.trace.network import Cause, LogicalNetwork, Socket, read_socket, socket
 from ovnloom.core.trace.walk import HOST_MAC, Packet, PacketPath, Step, Verdict, follow
-
-MAX_PODS = 4  # that pass a packet on, one after the other
-ON_GATEWAY = "cr-"  # before the name of a router port: its part on the gateway node (ovn-sb(5), chassisredirect)
 
 
 @dataclass(slots=True)
@@ -35,20 +34,49 @@ class ComparedResult:
 
 @dataclass(slots=True)
 class TraceComparison:
-    """*others*: the other endpoints it could have been balanced to, with what becomes of the packet then.
+    """The other sources are asked about the first passage of the request through OVN: *packet* enters, and takes the path *desired*.
 
-    *before* is what a pod did with the packet before OVN got it. *beyond* is what pods do with it after OVN has delivered it, each with the
-    path of what it sends.
+    *others*: the other endpoints it could have been balanced to there, with the verdict then. *alternatives*: all other outcomes.
     """
 
     asked: TraceRequest
-    packet: Packet
-    desired: PacketPath
+    journey: Journey
     notes: list[str] = field(default_factory=list)
     others: list[tuple[Socket, Verdict]] = field(default_factory=list)
+    alternatives: list[Outcome] = field(default_factory=list)
     results: list[ComparedResult] = field(default_factory=list)
-    before: Hop | None = None
-    beyond: list[tuple[Hop, PacketPath | None]] = field(default_factory=list)
+
+    @property
+    def _compared(self) -> int:
+        """Its index among the legs; their number if the request does not enter OVN. What neighbours have learned, no other source knows."""
+        legs = self.journey.request.legs
+        passages = [(leg.learned, index) for index, leg in enumerate(legs) if isinstance(leg, Passage)]
+        return min(passages)[1] if passages else len(legs)
+
+    @property
+    def passage(self) -> Passage | None:
+        return next((leg for leg in self.journey.request.legs[self._compared :] if isinstance(leg, Passage)), None)
+
+    @property
+    def packet(self) -> Packet:
+        sent = self.journey.sent
+        return self.passage.packet if self.passage else Packet(sent.src, sent.dst, sent.protocol, sent.port)
+
+    @property
+    def desired(self) -> PacketPath:
+        return self.passage.path if self.passage else PacketPath()
+
+    @property
+    def before(self) -> list[Hop]:
+        """What happens to the request before that passage."""
+        return [leg for leg in self.journey.request.legs[: self._compared] if isinstance(leg, Hop)]
+
+    @property
+    def beyond(self) -> list[tuple[Hop, PacketPath | None]]:
+        """What happens to it afterwards, each with the path that follows if that is in OVN."""
+        legs = self.journey.request.legs[self._compared :]
+        pairs = zip_longest(legs, legs[1:])
+        return [(leg, then.path if isinstance(then, Passage) else None) for leg, then in pairs if isinstance(leg, Hop)]
 
     @property
     def agree(self) -> bool | None:
@@ -67,43 +95,36 @@ class Tracer:
         resolver: Resolver,
         database: Database,
         causes: Mapping[str, Cause],
-        hop: Callable[[Arrival], Hop | None] = lambda packet: None,
+        hop: AskPlugins = lambda packet: None,
     ) -> None:
-        self._network, self._resolver, self._database, self._causes, self._hop = network, resolver, database, causes, hop
+        self._network, self._resolver, self._database, self._causes = network, resolver, database, causes
+        self._hop = lru_cache(4096)(hop)
+
+    def outcomes(self, asked: TraceRequest) -> tuple[Journey, list[Outcome]]:
+        """The journey of request and reply, and what other choices of OVN would lead to. Raises ``Invalid``."""
+        question = self._resolver.question(asked)
+        journey = travel(self._resolver, self._hop, question)
+        return journey, alternatives(self._resolver, self._hop, question, journey)
 
     def desired(self, asked: TraceRequest) -> TraceComparison:
         """Raises ``Invalid``."""
-        from_outside = self._resolver.from_outside(asked)
-        before = self._hop(from_outside) if from_outside else None
-        if before and before.sent and not self._resolver.leads_to_target(before.sent, asked):
-            before = None
-        if before and not before.sent:
-            raise Invalid(f"the packet does not enter OVN. {before.message}")
-        packet, note = (self._resolver.sent(before.sent), "") if before and before.sent else self._resolver.packet(asked)
-        way = follow(self._network, packet)
-        comparison = TraceComparison(asked, packet, way, [note] if note else [], before=before, beyond=self._beyond(way))
+        journey, others = self.outcomes(asked)
+        comparison = TraceComparison(asked, journey, list(journey.notes), alternatives=others)
+        way = comparison.desired
         if way.next_hops:
             comparison.notes.append(
                 f"the router chooses one of {len(way.next_hops)} next hops for each connection, so the answers may differ"
             )
         comparison.others = [
-            (backend, follow(self._network, packet, backend).verdict) for backend in way.backends if backend != way.backend
+            (backend, self._journey(asked, Choice(backend)).outcome.verdict) for backend in way.backends if backend != way.backend
         ]
         return comparison
 
-    def _beyond(self, way: PacketPath | None) -> list[tuple[Hop, PacketPath | None]]:
-        hops: list[tuple[Hop, PacketPath | None]] = []
-        while way and way.verdict.passes and (last := way.last) and len(hops) < MAX_PODS:
-            at_port = (
-                "" if self._ends_at_localnet(way) else way.port
-            )  # in a physical network, a pod may answer for an address that no port has
-            if not at_port and not self._router_delivers_directly(last):
-                break
-            if (hop := self._hop(Arrival(last.src, last.dst, last.protocol, last.port, at_port))) is None:
-                break
-            way = follow(self._network, self._resolver.sent(hop.sent)) if hop.sent else None
-            hops.append((hop, way))
-        return hops
+    def _journey(self, asked: TraceRequest, choice: Choice) -> Journey:
+        return travel(self._resolver, self._hop, self._resolver.question(asked), choice)
+
+    def _follow(self, packet: Packet, backend: Socket | None) -> PacketPath:
+        return follow(self._network, packet, backend, self._resolver.placement)
 
     def _ends_at_localnet(self, way: PacketPath) -> bool:
         return way.port in self._network.ports and self._network.ports[way.port].type == "localnet"
@@ -115,6 +136,9 @@ class Tracer:
 
     async def ask_southbound(self, comparison: TraceComparison) -> None:
         """Raises ``TraceFailed``."""
+        if comparison.passage is None or comparison.passage.learned:
+            comparison.notes.append("ovn-trace is not asked: the request does not enter OVN, or for an address that only neighbours know")
+            return
         if not comparison.packet.eth_dst:
             comparison.notes.append("ovn-trace is not asked: nobody on the sender's link has the address, so nothing is sent")
             return
@@ -153,9 +177,8 @@ class Tracer:
 
     async def probes(self, comparison: TraceComparison) -> list[Probe]:
         """What the nodes are to be asked: the sender's, and the receiver's for each next hop. Raises ``TraceFailed``."""
-        source = self._network.ports[comparison.packet.inport]
-        node = self._resolver.node_of(source)
-        if not node or not comparison.packet.eth_dst:
+        source, node = self._network.ports.get(comparison.packet.inport), comparison.packet.node
+        if source is None or not node or not comparison.packet.eth_dst:
             return []
         asked = [Probe(node, f"external_ids:iface-id={source.name}", flows.microflow(comparison.packet))]
         for way in self._by_each_next_hop(comparison.packet, comparison.desired) or [comparison.desired]:
@@ -163,13 +186,13 @@ class Tracer:
         return asked
 
     def _by_each_next_hop(self, packet: Packet, way: PacketPath) -> list[PacketPath]:
-        return [follow(self._network, replace(packet, next_hop=hop), way.backend) for hop in way.next_hops]
+        return [self._follow(replace(packet, next_hop=hop), way.backend) for hop in way.next_hops]
 
     async def _receiver_probes(self, packet: Packet, way: PacketPath) -> list[Probe]:
         """One for the node at the end of *way*, unless that is the sender's."""
         source, last, target = self._network.ports[packet.inport], way.last, self._network.ports.get(way.port)
         there = self._resolver.node_of(target) if target else ""
-        if last and target and there and there != self._resolver.node_of(source):
+        if last and target and there and there != packet.node:
             bound = await live.bindings(self._database, source.name, last.inport, target.name)
             if all(name in bound for name in (source.name, last.inport, target.name)) and bound[source.name].tunnel:
                 return [by_tunnel(there, last, bound[source.name], bound[last.inport], bound[target.name])]
@@ -187,8 +210,10 @@ class Tracer:
         chosen = probes
         for answer, trace, logical in await flows.results_of(self._database, heard):
             if not answer.by_tunnel and comparison.desired.next_hops:  # from here on, follow the next hop that the sender's node takes
-                comparison.desired = self._as_chosen(comparison.packet, comparison.desired, trace)
-                comparison.beyond = self._beyond(comparison.desired)
+                next_hop = self._as_chosen(comparison.packet, comparison.desired, trace).next_hop
+                outcomes = dict.fromkeys((comparison.journey.outcome, *comparison.alternatives))
+                comparison.journey = self._journey(comparison.asked, Choice(next_hop=next_hop))
+                comparison.alternatives = [outcome for outcome in outcomes if outcome != comparison.journey.outcome]
                 chosen = await self._receiver_probes(comparison.packet, comparison.desired)
             elif answer.probe not in map(str, chosen):
                 continue
@@ -209,7 +234,7 @@ class Tracer:
             if backend not in way.backends:
                 result.agrees, result.note = False, f"balanced to {answer.backend}, which is not desired"
                 return
-            way = follow(self._network, comparison.packet, backend)
+            way = self._follow(comparison.packet, backend)
         way = self._as_chosen(comparison.packet, way, trace)
         if backend_note := answer.backend:
             result.note = f"balanced to {backend_note}"
@@ -263,7 +288,7 @@ def _same(way: PacketPath, trace: TraceResult) -> bool | None:
 def summary(comparison: TraceComparison) -> tuple[str, str]:
     """Who sends what to whom, by names and by addresses."""
     asked, packet = comparison.asked, comparison.packet
-    number = asked.port or packet.port  # a pod may have translated it
+    number = comparison.journey.sent.port  # a pod or node may have translated that of the packet
     port = f":{number}" if number else ""
     names = f"{asked.source} -> {asked.target}{port} ({packet.protocol})"
     target = socket(packet.dst, packet.port) if packet.port else str(packet.dst)

@@ -94,6 +94,15 @@ class TraceRequest:
             raise Invalid(f"--proto {protocol} needs the port of the target, as in {shown(f'{end}:80')}")
         return cls(_end(source, source), end, protocol, port, family)
 
+    @classmethod
+    def of_line(cls, line: str) -> TraceRequest:
+        """``SRC DST[:PORT] [PROTO] [4|6]``. Raises ``Invalid``."""
+        words = line.split()
+        family = int(words.pop()) if len(words) > 2 and words[-1] in ("4", "6") else 0
+        if len(words) not in (2, 3):
+            raise Invalid(f"{shown(line)} is no question; write it as SRC DST[:PORT] [PROTO] [4|6]")
+        return cls.read(words[0], words[1], "".join(words[2:]), family)
+
 
 def _with_port(text: str) -> tuple[End, int | None]:
     """A colon starts the port, but for an IPv6 address that has no brackets around it."""

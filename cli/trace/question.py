@@ -1,13 +1,16 @@
-"""From the ends of a trace to its packet: whose port it enters by, and from which address to which."""
+"""From the ends of a trace to its packet, and what the objects of the cluster say about its ports and addresses."""
 
 from __future__ import annotations
 
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, replace
+from functools import cached_property
 
 from ovnloom.cli.trace.ends import AddressEnd, End, NodeEnd, PodEnd, ServiceEnd, TraceRequest
+from ovnloom.cli.trace.nodes import Nodes
 from ovnloom.core import net
 from ovnloom.core.attachments import FIRST_INTERFACE, interfaces_of
+from ovnloom.core.config import Config
 from ovnloom.core.errors import Invalid
 from ovnloom.core.kube.cache import Cache
 from ovnloom.core.kube.kinds import NODES, PODS, SUBNETS, Node, Pod, Subnet
@@ -19,6 +22,7 @@ from ovnloom.core.names import (
     DEFAULT_PROVIDER,
     DEFAULT_ROUTE,
     GATEWAY,
+    ROUTES,
     annotation_for,
     in_ovn,
     node_port,
@@ -26,144 +30,219 @@ from ovnloom.core.names import (
     recorded_node_port,
 )
 from ovnloom.core.net import Address
-from ovnloom.core.trace.hop import Arrival
-from ovnloom.core.trace.network import LogicalNetwork, Port
-from ovnloom.core.trace.walk import Packet, follow, framed
+from ovnloom.core.trace.conntrack import Flow
+from ovnloom.core.trace.hop import Hop
+from ovnloom.core.trace.network import LogicalNetwork, Port, Switch, read_block
+from ovnloom.core.trace.walk import SOURCE_PORT, Packet, Placement, follow, framed
+from ovnloom.core.view import View
 
 SERVICES = "services"  # the kind of the objects that are balanced
-OUTSIDE = "is no address of the cluster: it comes in by the node of its target"
+ON_GATEWAY = "cr-"  # before the name of a router port: its part on the gateway node (ovn-sb(5), chassisredirect)
 
 
 @dataclass(frozen=True, slots=True)
 class Endpoint:
-    """An end: the *addresses* that it is spoken to or speaks by, and its *port*, if it has one. *port_number* is a Service's."""
+    """An end: the *addresses* that it is spoken to or speaks by, and its *port*, if it has one. *number* is the port of a Service.
+
+    *node* is set if the end is a node.
+    """
 
     addresses: tuple[Address, ...]
     port: Port | None = None
     number: int = 0
     note: str = ""
+    node: str = ""
+
+
+@dataclass(frozen=True, slots=True)
+class Question:
+    """*flow* is the first packet as it leaves *source*."""
+
+    source: Endpoint
+    target: Endpoint
+    flow: Flow
 
 
 class Resolver:
-    """Ends by the objects and rows of a cluster. Everything raises ``Invalid`` with a message for the user."""
+    """Ends by the objects and rows of a cluster. Everything raises ``Invalid`` with a message for the user.
 
-    def __init__(self, network: LogicalNetwork, caches: Mapping[str, Cache[Object]]) -> None:
-        self._network, self._caches = network, caches
+    Without *config* the nodes have the default plugins. *view* tells whose an address is that no port has.
+    """
 
-    def packet(self, asked: TraceRequest) -> tuple[Packet, str]:
-        """The packet, and a note on it."""
+    def __init__(
+        self, network: LogicalNetwork, caches: Mapping[str, Cache[Object]], config: Config | None = None, view: View | None = None
+    ) -> None:
+        self.network, self._caches, self._view = network, caches, view
+        self._cluster = (config or Config()).cluster
+        self.nodes = Nodes(caches, config)
+
+    def question(self, asked: TraceRequest) -> Question:
         version = asked.family
         target = self._endpoint(asked.target, asked)
         source = self._sender(asked, target)
         if isinstance(asked.source, ServiceEnd):
             raise Invalid(f"{asked.source} sends nothing: a Service is a target only; name a pod behind it")
-        if isinstance(asked.target, ServiceEnd) and isinstance(asked.source, NodeEnd):
-            raise Invalid(f"{asked.source} balances Services by its own kube-proxy, not by OVN: name a pod behind {asked.target}")
-        ways_in = {a: port for a in target.addresses if source.port is None and (port := self._network.way_in(a))}
-        if ways_in:
-            target = replace(target, addresses=tuple(ways_in))
+        if source.port is None:
+            self._require_one_holder(asked.target)
+            if isinstance(asked.target, ServiceEnd):
+                target = replace(target, addresses=tuple(filter(self.network.way_in, target.addresses)))
+                if not target.addresses:
+                    raise Invalid(f"{asked.target} has no address in an external Subnet; from outside, ask a NodePort: node/NAME:PORT")
         families = [a.version for a in source.addresses if any(a.version == b.version for b in target.addresses)]
         if not families or (version and version not in families):
             raise Invalid(f"{asked.source} and {asked.target} have no addresses of {f'IPv{version}' if version else 'one family'}")
         family = version or families[0]
         src, dst = (next(a for a in place.addresses if a.version == family) for place in (source, target))
-        port, note = source.port, source.note
-        if isinstance(asked.target, PodEnd) and port and target.port:
-            self._require_one_meaning(asked, port, target.port, dst)
-        if ways_in:
-            port, note = ways_in[dst], f"{src} is no address of the cluster: it comes in by Subnet {ways_in[dst].switch}"
-        if port is None:
-            self._require_one_holder(asked.target)
-        if target.port and (localnet := self._wire_to(target.port, port, src)):
-            port, note = localnet, f"{src} reaches Subnet {localnet.switch} through its physical network"
-        if port is None and target.port and (port := self._remote_port_for_reply(target.port, dst, src)):
-            note = f"{src} is an address of another cluster: it comes in by port {port.name}"
-        if port is None:
-            port, note = self._entry_port(asked, target), f"{src} {OUTSIDE}"
-            if vpc := self._vpc_unreachable_from_node(target):
-                note += f", into Vpc {self._vpc_of(port)}. No gateway routes to it in Vpc {vpc}; trace to its external address, if any"
-        return self._entering(port, src, dst, asked.protocol, asked.port or target.number), note
+        if isinstance(asked.target, PodEnd) and source.port and target.port and not source.node:
+            self._require_one_meaning(asked, source.port, target.port, dst)
+        if source.node and not isinstance(asked.source, AddressEnd):
+            way = self.nodes.host(source.node).route(None, dst)
+            src = way.source or self.nodes.host(source.node).address_on(way.link, family) or src
+        return Question(source, target, Flow(asked.protocol, src, SOURCE_PORT, dst, asked.port or target.number))
 
-    def from_outside(self, asked: TraceRequest) -> Arrival | None:
-        """The packet, if it comes from outside and no node leads to its target: a pod may translate or route it."""
-        if not isinstance(asked.source, AddressEnd) or not isinstance(asked.target, AddressEnd | PodEnd):
-            return None
-        source, target = asked.source.address, self._endpoint(asked.target, asked)
-        destination = next((address for address in target.addresses if address.version == source.version), None)
-        if destination is None or self._address(source).port or (target.port and not self._vpc_unreachable_from_node(target)):
-            return None
-        self._require_one_holder(asked.target)
-        return Arrival(source, destination, asked.protocol, asked.port or 0)
+    def entering(self, port: Port, flow: Flow, node: str = "", gateway: Address | None = None) -> Packet:
+        """*flow* as a frame from *port*. A node says its name and the *gateway* of its route."""
+        gateway = gateway or self._gateway_of(port, flow.dst)
+        packet = Packet(flow.src, flow.dst, flow.protocol, flow.port, flow.source_port, port.name, gateway=gateway)
+        return framed(self.network, replace(packet, node=node or self.node_of(port)))
 
-    def leads_to_target(self, sent: Arrival, asked: TraceRequest) -> bool:
-        """False if *sent* enters another Vpc than that of the target, which may have the same addresses."""
-        entry, target = self._network.ports.get(sent.port_name), self._endpoint(asked.target, asked).port
+    @cached_property
+    def placement(self) -> Placement:
+        annotated = ((node.metadata.annotations.get(CHASSIS, ""), node.metadata.name) for node in self._caches[NODES.resource].all())
+        nodes = {chassis: name for chassis, name in annotated if chassis}
+        ports = {name: node for name, port in self.network.ports.items() if (node := self.node_of(port))}
+        ports |= {ON_GATEWAY + name: nodes[port.chassis] for name, port in self.network.router_ports.items() if port.chassis in nodes}
+        return Placement(ports, nodes)
+
+    def owner_of(self, port: Port) -> str:
+        """Who is behind *port*: ``pod/NAMESPACE/NAME``, else the port's name."""
+        pod = self._pod_behind(port)
+        return f"pod/{pod.metadata.namespace}/{pod.metadata.name}" if pod else port.name
+
+    def name_of(self, end: Endpoint) -> str:
+        """Empty for a host outside."""
+        return f"node/{end.node}" if end.node else self.owner_of(end.port) if end.port else ""
+
+    # the physical network
+
+    def node_at(self, address: Address) -> str:
+        """The node whose NIC has *address*, if any."""
+        return self._node_addresses.get(address, "")
+
+    @cached_property
+    def _node_addresses(self) -> Mapping[Address, str]:
+        nodes = (node for node in self._caches[NODES.resource].all() if isinstance(node, Node))
+        return {net.address(text): node.metadata.name for node in nodes for text in node.internal_ips}
+
+    @cached_property
+    def _subnets(self) -> Mapping[str, Subnet]:
+        """Those that have a switch."""
+        subnets = (subnet for subnet in self._caches[SUBNETS.resource].all() if isinstance(subnet, Subnet))
+        return {subnet.metadata.name: subnet for subnet in subnets if subnet.metadata.name in self.network.switches}
+
+    @cached_property
+    def _vlans(self) -> list[tuple[Subnet, Switch]]:
+        return [(subnet, switch) for name, subnet in self._subnets.items() if (switch := self.network.switches[name]).wire]
+
+    def is_in(self, switch: Switch, address: Address) -> bool:
+        subnet = self._subnets.get(switch.name)
+        return subnet is not None and any(block.contains(address) for block in subnet.applied_blocks)
+
+    def way_in(self, address: Address) -> Port | None:
+        """The localnet port by which the physical network reaches the pod or router that answers for *address*."""
+        switches = (switch for subnet, switch in self._vlans if not subnet.routed_by_vpc and self.is_in(switch, address))
+        return next((switch.wire for switch in switches if address in switch.holders or self.network.answering(switch, address)), None)
+
+    def routed_vlan(self, host: Address) -> Port | None:
+        """The localnet port of the VLAN that *host* is on, if a router of OVN is the gateway there."""
+        return next((switch.wire for subnet, switch in self._vlans if subnet.routed_by_vpc and self.is_in(switch, host)), None)
+
+    def lessee(self, address: Address) -> Key | None:
+        """The object that has *address* of a VLAN."""
+        names = (switch.name for _, switch in self._vlans if self.is_in(switch, address))
+        return next((lease.owner for name in names if self._view and (lease := self._view.holder(name, str(address)))), None)
+
+    def is_inner(self, address: Address) -> bool:
+        """Whether *address* is a ClusterIP, or in an overlay that nodes route."""
+        overlays = (subnet for subnet in self._subnets.values() if not subnet.spec.vlan and subnet.reached_by_nodes(self._cluster.router))
+        if any(block.contains(address) for subnet in overlays for block in subnet.applied_blocks):
+            return True
+        return self.network.is_balanced(address) and any(block.contains(address) for block in net.networks(self._cluster.service_cidr))
+
+    def leads_to_target(self, hop: Hop, question: Question) -> bool:
+        """False if *hop* sends into another Vpc than that of the target, which may have the same addresses."""
+        entry, target = self.network.ports.get(hop.sent.port_name if hop.sent else ""), question.target.port
         return entry is None or target is None or self._vpc_of(entry) == self._vpc_of(target)
 
-    def _vpc_unreachable_from_node(self, target: Endpoint) -> str:
-        """The Vpc of *target*, if that is neither the one of its node nor a physical network."""
-        if target.port is None or any(port.type == "localnet" for port in self._network.switches[target.port.switch].ports.values()):
-            return ""
-        node, vpc = self._network.ports.get(self._port_of_node(self.node_of(target.port))), self._vpc_of(target.port)
+    def vpc_apart_from_nodes(self, port: Port) -> str:
+        """The Vpc of *port*, if that is not the one of its node."""
+        node, vpc = self.network.ports.get(self.port_of_node(self.node_of(port))), self._vpc_of(port)
         return vpc if node and self._vpc_of(node) != vpc else ""
 
-    def sent(self, packet: Arrival) -> Packet:
-        """*packet*, which a pod passes on."""
-        if (port := self._network.ports.get(packet.port_name)) is None:
-            raise Invalid(f"port {packet.port_name} would pass the packet on, but OVN is not to have it; see ovnloom explain of its pod")
-        return self._entering(port, packet.source, packet.destination, packet.protocol, packet.port)
+    def remote_port(self, question: Question) -> Port | None:
+        """The port of another cluster to which the target would send its reply, if any."""
+        if question.target.port is None or not self._has_remote_ports:
+            return None
+        reached = self.network.ports.get(follow(self.network, self.entering(question.target.port, question.flow.reversed)).port)
+        return reached if reached and reached.type == "remote" else None
 
-    def _entering(self, port: Port, src: Address, dst: Address, protocol: str, number: int) -> Packet:
-        name = self.node_of(port)
-        residents, node = frozenset({port.name, self._port_of_node(name)}), self._caches[NODES.resource].get("", name)
-        chassis = node.metadata.annotations.get(CHASSIS, "") if node else ""
-        packet = Packet(
-            src, dst, protocol, number, inport=port.name, residents=residents, chassis=chassis, gateway=self._gateway_of(port, dst.version)
-        )
-        return framed(self._network, packet)
+    @cached_property
+    def _has_remote_ports(self) -> bool:
+        return any(port.type == "remote" for port in self.network.ports.values())
 
-    def _gateway_of(self, port: Port, version: int) -> Address | None:
-        """The gateway that the pod with *port* was given for that interface."""
+    # pods and nodes
+
+    def _pod_behind(self, port: Port) -> Pod | None:
         owner = port.cause.object
         pod = self._caches[PODS.resource].by_key(owner) if owner and owner.resource == PODS.resource else None
-        if not isinstance(pod, Pod):
+        return pod if isinstance(pod, Pod) else None
+
+    def _gateway_of(self, port: Port, dst: Address) -> Address | None:
+        """The gateway by which the pod with *port* reaches *dst* through that interface."""
+        if (pod := self._pod_behind(port)) is None:
             return None
-        providers = (provider for provider in interfaces_of(pod).values() if port_of(pod.metadata, provider) == port.name)
-        provider = next(providers, DEFAULT_PROVIDER)
+        interfaces = (pair for pair in interfaces_of(pod).items() if port_of(pod.metadata, pair[1]) == port.name)
+        interface, provider = next(interfaces, (FIRST_INTERFACE, DEFAULT_PROVIDER))
         own, of_subnet = (pod.metadata.annotations.get(annotation_for(provider, key), "") for key in (DEFAULT_GATEWAY, GATEWAY))
-        texts = (own or of_subnet).split(",")
-        return next((gateway for gateway in map(net.address, filter(net.is_address, texts)) if gateway.version == version), None)
+        texts = [self._own_route(pod, interface, provider, dst)[1], *(own or of_subnet).split(",")]
+        return next((gateway for gateway in map(net.address, filter(net.is_address, texts)) if gateway.version == dst.version), None)
+
+    def _own_route(self, pod: Pod, interface: str, provider: str, dst: Address) -> tuple[int, str]:
+        """Prefix length and gateway of the best route to *dst* that *pod* asks for on *interface*; -1 if there is none."""
+        routes = self.nodes.routes(pod, interface, provider) if annotation_for(provider, ROUTES) in pod.metadata.annotations else ()
+        blocks = ((read_block(route.destination), route.gateway) for route in routes)
+        return max(((block.prefix, gateway) for block, gateway in blocks if block.contains(dst)), default=(-1, ""))
 
     def _require_one_meaning(self, asked: TraceRequest, sender: Port, receiver: Port, address: Address) -> None:
         """Raises ``Invalid`` if the receiver's *address* is another port's in the sender's Vpc."""
         here, there = self._vpc_of(sender), self._vpc_of(receiver)
         if here == there:
             return
-        for port in self._network.ports.values():
-            if address in port.addresses and self._vpc_of(port) == here:
+        for port in self.network.holders(address):
+            if self._vpc_of(port) == here:
                 where = f"{asked.target} is in Vpc {there}. In Vpc {here}, {address} is the address of {_owner(port)}"
                 raise Invalid(f"{asked.source} cannot reach {asked.target}: {where}")
 
     def _require_one_holder(self, end: End) -> None:
         """Raises ``Invalid`` if *end* is an address that several have, each in a Vpc of its own."""
-        holders = self._network.holders(end.address) if isinstance(end, AddressEnd) else ()
+        holders = self.network.holders(end.address) if isinstance(end, AddressEnd) else ()
         if len(holders) > 1:
             raise Invalid(f"{end} is the address of {' and of '.join(map(_owner, holders))}, in networks apart: name the pod that you mean")
 
     def _vpc_of(self, port: Port) -> str:
         """The router of the port's switch; empty if it has none."""
-        ways = (other.peer for other in self._network.switches[port.switch].ports.values() if other.peer)
-        return next((self._network.router_ports[peer].router for peer in ways if peer in self._network.router_ports), "")
+        ways = (other.peer for other in self.network.switches[port.switch].to_routers)
+        return next((self.network.router_ports[peer].router for peer in ways if peer in self.network.router_ports), "")
 
     def node_of(self, port: Port) -> str:
         """The node that *port* is on; empty if no object tells."""
+        pod = self._pod_behind(port)
+        return pod.spec.node_name if pod else self.node_behind(port)
+
+    def node_behind(self, port: Port) -> str:
+        """The node whose own port *port* is, if any."""
         owner = port.cause.object
-        if owner is None:
-            return ""
-        if owner.resource == NODES.resource:
-            return owner.name
-        pod = self._caches[PODS.resource].by_key(owner) if owner.resource == PODS.resource else None
-        return pod.spec.node_name if isinstance(pod, Pod) else ""
+        return owner.name if owner and owner.resource == NODES.resource else ""
 
     def _sender(self, asked: TraceRequest, target: Endpoint) -> Endpoint:
         """A pod that has several interfaces sends by that which is in the network of *target*, else by that of its default route."""
@@ -178,6 +257,8 @@ class Resolver:
             return self._endpoint(asked.source, asked)
         addresses = [address for address in target.addresses if asked.family in (0, address.version)]
         interface = next((name for name, provider in interfaces.items() if _is_link_to(pod, provider, addresses)), "")
+        routes = [(self._own_route(pod, *pair, address)[0], pair[0]) for pair in interfaces.items() for address in addresses[:1]]
+        interface = interface or next((name for prefix, name in sorted(routes, reverse=True) if prefix > 0), "")
         default = (name for name, provider in interfaces.items() if _has_default_route(pod, name, provider))
         interface = interface or next(default, FIRST_INTERFACE)
         if interface == FIRST_INTERFACE:
@@ -197,7 +278,7 @@ class Resolver:
             case AddressEnd(address):
                 return self._address(address)
 
-    def _port_of_node(self, name: str) -> str:
+    def port_of_node(self, name: str) -> str:
         node = self._caches[NODES.resource].get("", name)
         return recorded_node_port(node.metadata) if node else node_port(name)
 
@@ -206,8 +287,7 @@ class Resolver:
         if not isinstance(pod, Pod):
             raise Invalid(f"{end}: there is no such pod")
         if pod.spec.host_network:
-            place = self._node(pod.spec.node_name)
-            return Endpoint(place.addresses, place.port, note=f"{end} is in the network of its node")
+            return replace(self._node(pod.spec.node_name), note=f"{end} is in the network of its node")
         interfaces = interfaces_of(pod)
         provider = interfaces.get(end.interface or FIRST_INTERFACE) or next(
             (provider for provider in interfaces.values() if provider == end.interface), ""
@@ -217,23 +297,23 @@ class Resolver:
             raise Invalid(f"pod/{end.namespace}/{end.name} has no interface {end.interface or FIRST_INTERFACE}; it has {named}")
         if not in_ovn(provider):
             raise Invalid(f"{end}: another CNI plugin makes this interface, for the network {provider}, and OVN does not see its packets")
-        port = self._network.ports.get(port_of(pod.metadata, provider or DEFAULT_PROVIDER))
+        port = self.network.ports.get(port_of(pod.metadata, provider or DEFAULT_PROVIDER))
         if port is None:
             raise Invalid(f"{end} has no port: it is not scheduled yet, has ended, or its network is another's; see its Events")
         return Endpoint(port.addresses, port)
 
     def _node(self, name: str) -> Endpoint:
         node = self._caches[NODES.resource].get("", name)
-        port = self._network.ports.get(self._port_of_node(name))
+        port = self.network.ports.get(self.port_of_node(name))
         if not isinstance(node, Node):
             raise Invalid(f"node/{name}: there is no such node")
         if port is None:
             raise Invalid(f"node/{name} has no port yet; see its Events")
         own = tuple(net.address(text) for text in node.internal_ips)
-        return Endpoint(own or port.addresses, port)
+        return Endpoint(own or port.addresses, port, node=name)
 
     def _balanced(self, end: ServiceEnd, asked: TraceRequest) -> Endpoint:
-        fronts = self._network.fronts(Key(SERVICES, end.namespace, end.name))
+        fronts = self.network.fronts(Key(SERVICES, end.namespace, end.name))
         if not fronts:
             raise Invalid(
                 f"{end}: nothing is balanced for it: there is no such Service, it has no address of its own, or it is a name only"
@@ -245,40 +325,11 @@ class Resolver:
         return Endpoint(tuple(address for address, _ in fitting), number=fitting[0][1])
 
     def _address(self, address: Address) -> Endpoint:
-        if holders := self._network.holders(address):
-            return Endpoint((address,), holders[0])
-        for node in self._caches[NODES.resource].all():
-            if isinstance(node, Node) and str(address) in node.internal_ips:
-                return Endpoint((address,), self._network.ports.get(recorded_node_port(node.metadata)))
+        if holders := self.network.holders(address):
+            return Endpoint((address,), holders[0], node=self.node_behind(holders[0]))
+        if node := self.node_at(address):
+            return Endpoint((address,), self.network.ports.get(self.port_of_node(node)), node=node)
         return Endpoint((address,))
-
-    def _wire_to(self, target: Port, sender: Port | None, src: Address) -> Port | None:
-        """The localnet port by which a host or a node reaches *target*, if it is not by a router of OVN. Hosts have no port as *sender*."""
-        subnet = self._caches[SUBNETS.resource].get("", target.switch)
-        if not isinstance(subnet, Subnet) or (subnet.routed_by_vpc and not any(block.contains(src) for block in subnet.blocks)):
-            return None
-        # they balance its Services, unless it is their own network
-        nodes_have_route = subnet.on_router and subnet.spec.enable_lb is False and not self._has_nodes(subnet)
-        if sender and (sender.name != self._port_of_node(self.node_of(sender)) or nodes_have_route):
-            return None
-        return next((port for port in self._network.switches[target.switch].ports.values() if port.type == "localnet"), None)
-
-    def _has_nodes(self, subnet: Subnet) -> bool:
-        nodes = (node for node in self._caches[NODES.resource].all() if isinstance(node, Node))
-        return any(block.contains(net.address(address)) for node in nodes for address in node.internal_ips for block in subnet.blocks)
-
-    def _remote_port_for_reply(self, target: Port, target_address: Address, client: Address) -> Port | None:
-        """The port of another cluster to which *target* would send its reply to *client*, if any."""
-        if not any(port.type == "remote" for port in self._network.ports.values()):
-            return None
-        reached = self._network.ports.get(follow(self._network, self._entering(target, target_address, client, "icmp", 0)).port)
-        return reached if reached and reached.type == "remote" else None
-
-    def _entry_port(self, asked: TraceRequest, target: Endpoint) -> Port:
-        node = self.node_of(target.port) if target.port else ""
-        if not node or (port := self._network.ports.get(self._port_of_node(node))) is None:
-            raise Invalid(f"{asked.source} is no address of the cluster, so the target must be a pod: OVN sees it only on the pod's node")
-        return port
 
 
 def _owner(port: Port) -> str:

@@ -2,13 +2,15 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from typing import Any
 
 import msgspec
 
 from ovnloom.cli.trace.comparison import ComparedResult, TraceComparison, summary
+from ovnloom.cli.trace.journey import HOST, Course, Journey, Outcome, Passage
 from ovnloom.core.cluster import CLUSTER_KEY
+from ovnloom.core.trace.hop import Hop
 from ovnloom.core.trace.network import Cause, socket
 from ovnloom.core.trace.walk import PacketPath, Stage, Step, Verdict
 
@@ -24,12 +26,15 @@ def _lines(comparison: TraceComparison) -> Iterator[str]:
     names, addresses = summary(comparison)
     yield f"{names}: {addresses}"
     yield from (f"  {note}" for note in comparison.notes)
-    if comparison.before:
-        yield f"first: {comparison.before.message}"
-    path = comparison.desired
-    yield from _path("desired", path)
+    yield from (f"first{' dropped' if hop.dropped else ''}: {hop.message}" for hop in comparison.before)
+    path, outcome = comparison.desired, comparison.journey.outcome
+    if (overall := _desired_verdict(comparison)) is path.verdict or comparison.passage is None:
+        yield _headline("desired", overall.value, path.port if overall.passes else "", "", None)
+    else:
+        yield f"desired: {overall.value}, after the request has reached {path.port}"
+    yield from _steps(path)
     for backend, verdict in comparison.others:
-        if verdict is not path.verdict:
+        if verdict is not outcome.verdict:
             yield f"  balanced to {socket(*backend)} instead: {verdict.value}"
     for result in comparison.results:
         yield _headline(result.by, result.verdict.value, result.port, result.note, result.agrees)
@@ -41,12 +46,55 @@ def _lines(comparison: TraceComparison) -> Iterator[str]:
     for hop, onward in comparison.beyond:
         yield f"then{' dropped' if hop.dropped else ''}: {hop.message}"
         yield from _path("desired from there", onward) if onward else ()
+    yield from _conclusion(comparison.journey, comparison.alternatives)
     asked = ", ".join(["desired state", *(result.by for result in comparison.results)])
     yield f"agree: {AGREED[comparison.agree]} ({asked})"
 
 
+def _desired_verdict(comparison: TraceComparison) -> Verdict:
+    """That of the whole journey. If only a later part of it is unknown, that of the passage which the sources are asked about."""
+    verdict = comparison.journey.outcome.verdict
+    return comparison.desired.verdict if verdict is Verdict.UNKNOWN else verdict
+
+
+def _conclusion(journey: Journey, alternatives: Sequence[Outcome]) -> Iterator[str]:
+    outcome = journey.outcome
+    if journey.reply:
+        yield f"target: {_receiver(outcome)} sees the source {outcome.seen}"
+        yield from _reply(journey.reply, outcome)
+    yield from (f"assumed: {sentence}" for sentence in journey.assumed)
+    yield from (f"warning: {sentence}" for sentence in journey.warnings)
+    condition = f", if the physical network has a route to {journey.needs_route}" if journey.needs_route and outcome.verdict.passes else ""
+    yield f"verdict: {outcome.verdict.value}{condition}" + (f": {outcome.reason}" if outcome.reason else "")
+    for other in alternatives:
+        if (other.verdict, other.seen) != (outcome.verdict, outcome.seen):
+            yield f"  by another endpoint or next hop: {other.verdict.value}: {other.reason or f'{_receiver(other)} sees {other.seen}'}"
+
+
+def _receiver(outcome: Outcome) -> str:
+    return "a host outside" if outcome.reaches == HOST else outcome.reaches
+
+
+def _reply(reply: Course, outcome: Outcome) -> Iterator[str]:
+    """Of a reply that is right only what changes it, otherwise its whole way."""
+    yield f"reply: arrives from {reply.flow.sender}" if reply.verdict.passes else f"reply: {outcome.verdict.value.removeprefix('reply ')}"
+    for leg in reply.legs:
+        if not isinstance(leg, Passage):
+            yield f"  {leg.message}"
+            continue
+        for step in leg.path.steps:
+            if not step.verdict.passes or (step.translates if outcome.verdict.passes else step.cause or step.note):
+                yield from _step(step)
+            if not step.verdict.passes:
+                break
+
+
 def _path(title: str, path: PacketPath) -> Iterator[str]:
     yield _headline(title, path.verdict.value, path.port if path.verdict.passes else "", "", None)
+    yield from _steps(path)
+
+
+def _steps(path: PacketPath) -> Iterator[str]:
     steps = _notable_steps(path)
     for step in steps:
         yield from _step(step)
@@ -106,8 +154,9 @@ def json(comparison: TraceComparison) -> str:
             "inport": packet.inport,
         },
         "notes": comparison.notes,
+        **verdict_as_json(comparison.journey, comparison.alternatives),
         "desired": {
-            "verdict": path.verdict.value,
+            "verdict": _desired_verdict(comparison).value,
             "port": path.port,
             "backend": socket(*path.backend) if path.backend else None,
             "otherBackends": {socket(*backend): verdict.value for backend, verdict in comparison.others},
@@ -117,13 +166,39 @@ def json(comparison: TraceComparison) -> str:
         "agree": comparison.agree,
     }
     if comparison.before:
-        document["first"] = comparison.before.message
+        document["first"] = "; ".join(hop.message for hop in comparison.before)
+    if reply := comparison.journey.reply:
+        document["reply"] = {"verdict": reply.verdict.value, "steps": [step for leg in reply.legs for step in _leg_as_json(leg)]}
     if comparison.beyond:
         document["then"] = [
             {"message": hop.message, "dropped": hop.dropped, **({"verdict": onward.verdict.value, "port": onward.port} if onward else {})}
             for hop, onward in comparison.beyond
         ]
     return msgspec.json.format(msgspec.json.encode(document), indent=2).decode()
+
+
+def verdict_as_json(journey: Journey, alternatives: Sequence[Outcome]) -> dict[str, Any]:
+    return {
+        **_outcome(journey.outcome),
+        "needsRoute": str(journey.needs_route) if journey.needs_route else None,
+        "alternatives": [_outcome(other) for other in alternatives],
+        "assumed": list(journey.assumed),
+        "warnings": list(journey.warnings),
+    }
+
+
+def _outcome(outcome: Outcome) -> dict[str, Any]:
+    return {
+        "verdict": outcome.verdict.value,
+        "reaches": outcome.reaches or None,
+        "seenSource": str(outcome.seen) if outcome.seen else None,
+        "replySource": str(outcome.replied) if outcome.replied else None,
+        "reason": outcome.reason,
+    }
+
+
+def _leg_as_json(leg: Passage | Hop) -> list[dict[str, Any]]:
+    return [_step_as_json(step) for step in leg.path.steps] if isinstance(leg, Passage) else [{"message": leg.message}]
 
 
 def _result(result: ComparedResult) -> dict[str, Any]:

@@ -47,7 +47,7 @@ class Cluster:
         labelled: Iterable[tuple[str, Mapping[str, str]]] = (),
         namespaces: Iterable[str] = (),
     ) -> None:
-        self._namespace = namespace
+        self._namespace, self.config = namespace, config
         self.problems: list[str] = []
         self.notes: list[str] = []
         # Both by Namespace and name; without pods, or None: the manifest has a fault.

@@ -6,11 +6,13 @@ import re
 from collections import deque
 from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass
-from functools import cached_property
+from functools import cached_property, partial
 from itertools import chain, islice
 from typing import Any
 
+from ovnloom.cli.trace.command import hop
 from ovnloom.cli.trace.ends import AddressEnd, End, PodEnd, TraceRequest
+from ovnloom.cli.trace.journey import travel
 from ovnloom.cli.trace.question import Resolver
 from ovnloom.cli.verify.cluster import NODES, Cluster
 from ovnloom.cli.verify.expectations import PROTOCOLS, Anybody, Expectation, Labelled, Named, Party, Target
@@ -20,7 +22,7 @@ from ovnloom.core.kube.kinds import Pod
 from ovnloom.core.names import pod_port
 from ovnloom.core.net import Address, Network
 from ovnloom.core.trace.network import Cause
-from ovnloom.core.trace.walk import Verdict, follow
+from ovnloom.core.trace.walk import Verdict
 
 _WORD = re.compile(r"[0-9a-fA-F.:]*[.:][0-9a-fA-F.:]*(?:/[0-9]+)?")  # what may be an address or a block in a match
 _NUMBER = re.compile(r"(?<![\w.:/$@-])\d{1,5}(?![\w.:/-])")
@@ -57,7 +59,8 @@ class Verifier:
     def __init__(self, cluster: Cluster, expectations: Iterable[Expectation]) -> None:
         self._cluster, self._expectations = cluster, tuple(expectations)
         self._network = cluster.network
-        self._resolver = Resolver(cluster.network, cluster.dry_run.caches)
+        self._resolver = Resolver(cluster.network, cluster.dry_run.caches, cluster.config)
+        self._hop = partial(hop, cluster.dry_run)
 
     def strangers(self) -> Iterator[str]:
         """A message for each pod, Service and port in the expectations that the manifests do not have. Sends no packet."""
@@ -79,7 +82,7 @@ class Verifier:
         return results
 
     def _result(self, expectation: Expectation) -> Result:
-        sent = [self._sent(asked) for asked in islice(self._questions(expectation), MAX_PACKETS + 1)]
+        sent = [self._sent(asked, replied=expectation.allowed) for asked in islice(self._questions(expectation), MAX_PACKETS + 1)]
         if not sent:
             raise Invalid(f"{expectation.text!r}: this is nobody, or only the target itself")
         if len(sent) > MAX_PACKETS:
@@ -87,13 +90,15 @@ class Verifier:
         against = [trial for trial in sent if trial.verdict.passes is not expectation.allowed or trial.verdict is Verdict.UNKNOWN]
         return Result(expectation, not against, tuple(against or sent[:1]), len(sent))
 
-    def _sent(self, asked: TraceRequest) -> Packet:
-        packet, _ = self._resolver.packet(asked)
-        way = follow(self._network, packet)
-        step = way.deciding or next((step for step in reversed(way.steps) if step.cause and step.cause.table == "ACL"), None)
+    def _sent(self, asked: TraceRequest, *, replied: bool) -> Packet:
+        """What is allowed must be *replied* to. What is denied must not even arrive."""
+        journey = travel(self._resolver, self._hop, self._resolver.question(asked), replied=replied)
+        outcome, steps = journey.outcome, [step for passage in journey.request.passages for step in passage.path.steps]
+        rules = (step for step in reversed(steps) if outcome.verdict.passes and step.cause and step.cause.table == "ACL")
+        step = next((step for step in steps if not step.verdict.passes), None) or next(rules, None)
         port = f":{asked.port}/{asked.protocol}" if asked.port else " (ping)"
         question = f"{self._name(asked.source)} -> {self._name(asked.target)}{port}"
-        return Packet(question, way.verdict, step.cause if step else None, step.note if step else "")
+        return Packet(question, outcome.verdict, step.cause if step else None, step.note if step else outcome.reason)
 
     def _name(self, end: End) -> str:
         return self._cluster.describe(end.namespace, end.name) if isinstance(end, PodEnd) else str(end)

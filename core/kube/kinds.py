@@ -23,6 +23,8 @@ class ContainerPort(msgspec.Struct, rename="camel"):
     name: str = ""
     container_port: int = 0
     protocol: str = "TCP"
+    host_port: int = 0
+    host_ip: str = msgspec.field(default="", name="hostIP")
 
 
 class Container(msgspec.Struct, rename="camel"):

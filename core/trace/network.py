@@ -8,7 +8,7 @@ from __future__ import annotations
 import re
 from collections import defaultdict
 from collections.abc import Iterator, Mapping, Sequence
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from functools import cached_property
 from typing import TypeAlias
 
@@ -49,6 +49,17 @@ class Rule:
     action: str
     after_balancing: bool
     cause: Cause
+    label: int = 0  # for the connection
+
+
+@dataclass(frozen=True, slots=True)
+class Marking:
+    """Of those that match in one *direction*, that with the highest *priority* sets ``pkt.mark``, if it has a *mark*."""
+
+    direction: str
+    priority: int
+    match: str
+    mark: int | None
 
 
 @dataclass(frozen=True, slots=True)
@@ -64,6 +75,7 @@ class Port:
     secured: frozenset[Address] = frozenset()
     cause: Cause = field(default=Cause("", ""), compare=False)
     outside: str = ""  # the network behind a port of type localnet, with the tag of its packets
+    proxied: frozenset[Address] = frozenset()  # for which it answers neighbours, though they are not its own
 
 
 @dataclass(frozen=True, slots=True)
@@ -80,24 +92,43 @@ class Balancer:
 
 @dataclass(slots=True)
 class Switch:
+    """*holders*: the port that has each address; for one that pods share, the first of them. *wire* is its port of type localnet."""
+
     name: str
     ports: dict[str, Port] = field(default_factory=dict)
     rules: list[Rule] = field(default_factory=list)
     balancers: list[Balancer] = field(default_factory=list)
+    markings: list[Marking] = field(default_factory=list)
+    holders: dict[Address, Port] = field(default_factory=dict)
+    to_routers: list[Port] = field(default_factory=list)
+    wire: Port | None = None
+    stateful: bool = False  # a rule asks for connection tracking
 
-    def holder(self, address: Address) -> Port | None:
-        return next((port for port in self.ports.values() if address in port.addresses), None)
+    def add(self, port: Port) -> None:
+        self.ports[port.name] = port
+        self.holders |= dict.fromkeys(port.addresses, port)
+        self.to_routers += [port] if port.peer else []
+        self.wire = port if port.type == "localnet" else self.wire
+
+    @property
+    def balances(self) -> bool:
+        return any(balancer.fronts for balancer in self.balancers)
+
+    def tracks(self, port: Port) -> bool:
+        """Whether connections are tracked at *port*, unless a rule exempts them (ovn-northd(8), "Pre-ACLs" and "Pre-LB")."""
+        return not port.peer and (self.balances or (self.stateful and port is not self.wire))
 
 
 @dataclass(frozen=True, slots=True)
 class RouterPort:
-    """*networks*: the port's own address in each, and the block."""
+    """*networks*: the port's own address in each, and the block. *chassis*: the active one, if it is a gateway port."""
 
     name: str
     router: str
     mac: str
     networks: tuple[tuple[Address, Network], ...]
     table: str = MAIN
+    chassis: str = ""
 
     def reaches(self, address: Address) -> bool:
         return any(block.contains(address) for _, block in self.networks)
@@ -131,12 +162,24 @@ class RouterRule:
 
 @dataclass(frozen=True, slots=True)
 class Translation:
-    """What hosts outside see of *inner* is *outer*. *inward*: and they reach it there."""
+    """What hosts outside see of *inner* is *outer*. *inward*: and they reach it there; without *outward* only that.
+
+    With *mac* the node of *port* translates, otherwise the gateway node.
+    """
 
     outer: Address
     inner: Network
     inward: bool
     cause: Cause
+    outward: bool = True
+    stateless: bool = False
+    port: str = ""
+    mac: str = ""
+    match: str = ""
+    gateway_port: str = ""
+
+    def is_at(self, port: RouterPort) -> bool:
+        return self.gateway_port == port.name if self.gateway_port else port.reaches(self.outer)
 
 
 @dataclass(slots=True)
@@ -158,12 +201,16 @@ class LogicalNetwork:
         self.routers: dict[str, Router] = {}
         self.ports: dict[str, Port] = {}
         self.router_ports: dict[str, RouterPort] = {}
+        self.shared: dict[str, Port] = {}  # by virtual port, the first of its parents
+        self._filled: dict[tuple[RowKey, str], Balancer] = {}
         self._tables: dict[str, list[tuple[RowKey, DesiredRow, Contributor, Row]]] = defaultdict(list)
         for key, desired in store.rows.items():
             if definition := desired.definition:
                 self._tables[key.table].append((key, desired, *definition))
         self._places()
+        self._share()
         self._rules()
+        self._markings()
         self._balance()
         self._route()
 
@@ -188,19 +235,21 @@ class LogicalNetwork:
         return {port.peer: port for port in self.ports.values() if port.peer}
 
     def answering(self, switch: Switch, address: Address) -> Port | None:
-        """The port of *switch* that leads to a router which balances *address* there, or translates it for those who come by it."""
-        for port in switch.ports.values():
+        """The port of *switch* that leads to a router which has *address*, or balances or translates it there."""
+        for port in switch.to_routers:
+            if address in port.proxied:
+                return port
             if (peer := self.router_ports.get(port.peer)) and peer.reaches(address):
                 router = self.routers[peer.router]
                 balanced = (front for balancer in router.balancers for front, _ in balancer.fronts)
-                if address in balanced or any(one.inward and one.outer == address for one in router.translations):
+                known = (*(own for own, _ in peer.networks), *(one.outer for one in router.translations))
+                if address in known or address in balanced:
                     return port
         return None
 
     def way_in(self, address: Address) -> Port | None:
         """The port by which hosts of a physical network reach *address*, if a router answers for it there."""
-        ports = (port for port in self.ports.values() if port.type == "localnet")
-        return next((port for port in ports if self.answering(self.switches[port.switch], address)), None)
+        return next((switch.wire for switch in self.switches.values() if switch.wire and self.answering(switch, address)), None)
 
     def holders(self, address: Address) -> Sequence[Port]:
         """The switch ports that have *address*: more than one only in networks apart."""
@@ -209,17 +258,29 @@ class LogicalNetwork:
     @cached_property
     def _holders(self) -> Mapping[Address, Sequence[Port]]:
         by_address: dict[Address, list[Port]] = defaultdict(list)
-        for port in self.ports.values():
-            for address in port.addresses:
+        for switch in self.switches.values():
+            for address, port in switch.holders.items():
                 by_address[address].append(port)
         return dict(by_address)
 
     def balancers(self, switch: Switch, chassis: str) -> Iterator[Balancer]:
         """Those of *switch*, as packets meet them that come from ports on *chassis*."""
         for balancer in switch.balancers:
+            if not balancer.template:
+                yield balancer
+                continue
             key = RowKey(balancer.cause.table, balancer.cause.key)
-            definition = self._store.rows[key].definition if balancer.template else None
-            yield self._balancer(key, *definition, self._variables.get(chassis, {})) if definition else balancer
+            if (key, chassis) not in self._filled and (definition := self._store.rows[key].definition):
+                self._filled[key, chassis] = self._balancer(key, *definition, self._variables.get(chassis, {}))
+            yield self._filled[key, chassis]
+
+    def is_balanced(self, address: Address) -> bool:
+        """Whether a switch balances a port of *address*."""
+        return address in self._balanced
+
+    @cached_property
+    def _balanced(self) -> frozenset[Address]:
+        return frozenset(front for switch in self.switches.values() for balancer in switch.balancers for front, _ in balancer.fronts)
 
     def fronts(self, obj: Key) -> list[tuple[str, Address, int]]:
         """Protocol, address and port of what is balanced because of *obj*."""
@@ -281,15 +342,30 @@ class LogicalNetwork:
             tag = _number(row.columns.get("tag"))
             beyond = options.get("network_name")
             outside = f"{f'with tag {tag}' if tag else 'untagged'} in network {beyond}" if beyond else ""
-            made = Port(key.key, switch.name, mac, addresses, kind, peer, secured, _cause(key, contributor), outside)
-            switch.ports[key.key] = self.ports[key.key] = made
+            proxied = frozenset(map(net.address, filter(net.is_address, options.get("arp_proxy", "").split())))
+            self.ports[key.key] = Port(
+                key.key, switch.name, mac, addresses, kind, peer, secured, _cause(key, contributor), outside, proxied
+            )
+            switch.add(self.ports[key.key])
+        servers = sorted((row for *_, row in self._tables["Gateway_Chassis"]), key=lambda row: _number(row.columns.get("priority")))
+        active = {row.parent.row.key: str(row.columns.get("chassis_name", "")) for row in servers if row.parent}
         for key, _, _, row in self._tables["Logical_Router_Port"]:
             if row.parent is None or (router := self.routers.get(row.parent.row.key)) is None:
                 continue
             mac = self._macs.get(key.key) or str(row.columns.get("mac", ""))
             networks = tuple(_interface(str(text)) for text in self._elements(key, "networks"))
             table = self._columns(key, row, "options").get("route_table", MAIN)
-            router.ports[key.key] = self.router_ports[key.key] = RouterPort(key.key, router.name, mac, networks, table)
+            made = RouterPort(key.key, router.name, mac, networks, table, active.get(key.key, ""))
+            router.ports[key.key] = self.router_ports[key.key] = made
+
+    def _share(self) -> None:
+        """Which parent has claimed the address of a virtual port is not among the rows."""
+        for key, _, _, row in self._tables["Logical_Switch_Port"]:
+            if row.columns.get("type") == "virtual":
+                options = self._columns(key, row, "options")
+                parent = next((self.ports[name] for name in options.get("virtual-parents", "").split(",") if name in self.ports), None)
+                if parent and net.is_address(address := options.get("virtual-ip", "")):
+                    self.shared[key.key] = self.switches[parent.switch].holders[net.address(address)] = parent
 
     def _remote_ports(self, switch: str, external_ids: Mapping[str, str], cause: Cause) -> None:
         """Adds the ports that *external_ids* of our port name, and their *switch*: another program makes both."""
@@ -298,7 +374,8 @@ class LogicalNetwork:
                 name = entry.removeprefix(REMOTE_PORT)
                 outside = f"for another one by port {name}, where other rules may apply"
                 port = Port(name, switch, *_addresses(iter([addresses])), "remote", cause=cause, outside=outside)
-                self.switches.setdefault(switch, Switch(switch)).ports[name] = self.ports[name] = port
+                self.ports[name] = port
+                self.switches.setdefault(switch, Switch(switch)).add(port)
 
     def _rules(self) -> None:
         by_group: dict[str, list[Rule]] = defaultdict(list)
@@ -309,7 +386,7 @@ class LogicalNetwork:
             match, action = str(columns.get("match", "")), str(columns.get("action", ""))
             cause = _cause(key, contributor, str(columns.get("name", "")), f"{action} if {match}")
             tier, priority = _number(columns.get("tier")), _number(columns.get("priority"))
-            rule = Rule(str(columns.get("direction", "")), tier, priority, match, action, after, cause)
+            rule = Rule(str(columns.get("direction", "")), tier, priority, match, action, after, cause, _number(columns.get("label")))
             if row.parent.row.table == "Logical_Switch":
                 if switch := self.switches.get(row.parent.row.key):
                     switch.rules.append(rule)
@@ -321,6 +398,17 @@ class LogicalNetwork:
                 self.switches[name].rules += rules
         for switch in self.switches.values():
             switch.rules.sort(key=lambda rule: (rule.tier, -rule.priority, rule.action == "drop"))
+            switch.stateful = any(rule.action == "allow-related" for rule in switch.rules)
+
+    def _markings(self) -> None:
+        for key, _, _, row in self._tables["QoS"]:
+            if row.parent and (switch := self.switches.get(row.parent.row.key)):
+                columns, mark = row.columns, self._columns(key, row, "action").get("mark")
+                direction, priority = _text(columns.get("direction")), _number(columns.get("priority"))
+                switch.markings.append(Marking(direction, priority, _text(columns.get("match")), None if mark is None else int(mark)))
+        for switch in self.switches.values():
+            marks = any(marking.mark is not None for marking in switch.markings)
+            switch.markings = sorted(switch.markings, key=lambda marking: -marking.priority) if marks else []
 
     def _balance(self) -> None:
         self._variables = {key.key: self._columns(key, row, "variables") for key, _, _, row in self._tables["Chassis_Template_Var"]}
@@ -365,7 +453,7 @@ class LogicalNetwork:
                 cause = _cause(key, contributor, detail=f"{'from' if source else 'to'} {prefix} by {hop}")
                 output = _text(columns.get("output_port"))
                 to = net.address(hop) if net.is_address(hop) else None
-                router.routes.append(Route(_block(prefix), source, str(columns.get("route_table", MAIN)), to, output, cause))
+                router.routes.append(Route(read_block(prefix), source, str(columns.get("route_table", MAIN)), to, output, cause))
         for key, _, contributor, row in self._tables["Logical_Router_Policy"]:
             if row.parent and (router := self.routers.get(row.parent.row.key)):
                 columns = row.columns
@@ -377,12 +465,17 @@ class LogicalNetwork:
                 router.rules.append(RouterRule(_number(columns.get("priority")), match, action, hops, cause, chain, jump))
         for key, _, contributor, row in self._tables["NAT"]:
             if row.parent and (router := self.routers.get(row.parent.row.key)):
-                outer, inner = str(row.columns.get("external_ip", "")), str(row.columns.get("logical_ip", ""))
-                inward = row.columns.get("type") != "snat"
-                router.translations.append(Translation(net.address(outer), _block(inner), inward, _cause(key, contributor)))
+                router.translations.append(self._translation(key, contributor, row))
         for router in self.routers.values():
             router.rules.sort(key=lambda rule: -rule.priority)
-            router.translations.sort(key=lambda translation: -translation.inner.prefix)
+            router.translations.sort(key=lambda translation: (not translation.match, -translation.inner.prefix))
+
+    def _translation(self, key: RowKey, contributor: Contributor, row: Row) -> Translation:
+        names = ("type", "external_ip", "logical_ip", "logical_port", "external_mac", "match", "gateway_port")
+        kind, outer, inner, port, mac, match, gateway_port = (_text(row.columns.get(name)) for name in names)
+        stateless = kind == "dnat_and_snat" and self._columns(key, row, "options").get("stateless") == "true"
+        made = Translation(net.address(outer), read_block(inner), kind != "snat", _cause(key, contributor), kind != "dnat", stateless)
+        return replace(made, port=port, mac=mac if port else "", match=match, gateway_port=gateway_port)
 
 
 def _cause(key: RowKey, contributor: Contributor, name: str = "", detail: str = "") -> Cause:
@@ -428,7 +521,8 @@ def _interface(text: str) -> tuple[Address, Network]:
     return net.address(text.partition("/")[0]), net.network(text)
 
 
-def _block(text: str) -> Network:
+def read_block(text: str) -> Network:
+    """A block, or an address as one."""
     return net.network(text if "/" in text else f"{text}/{128 if ':' in text else 32}")
 
 

@@ -1,16 +1,19 @@
-"""Follows the first packet of a connection through the logical network that is desired, as ovn-northd's pipelines would.
+"""Follows a packet through the logical network that is desired, as ovn-northd's pipelines would, and from node to node.
 
 Every rule that has a word in it becomes a step. A packet that is dropped is followed on as if it had not been, so that
-both sides are told; the first step that stops it decides. Answers are not asked about: they belong to the connection.
+both sides are told; the first step that stops it decides. A request leaves entries in ``Connections``, which its reply finds.
 """
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from enum import Enum
+from functools import lru_cache
+from typing import TypeVar
 
 from ovnloom.core.net import Address
+from ovnloom.core.trace.conntrack import Connections, Flow, State, Zone
 from ovnloom.core.trace.match import Fields, Unreadable, parse, resident
 from ovnloom.core.trace.network import (
     FROM,
@@ -26,6 +29,7 @@ from ovnloom.core.trace.network import (
     Rule,
     Socket,
     Switch,
+    Translation,
     socket,
 )
 
@@ -34,6 +38,9 @@ MAX_HOPS = 16  # switches and routers: who passes more goes round in circles
 TTL = 64
 OUTSIDE_MAC = "02:00:00:00:00:01"  # stands for a sender in a physical network, whose MAC address OVN does not know
 HOST_MAC = "02:00:00:00:00:02"  # the same for a receiver
+SOURCE_PORT = 40000
+SYN, ACK = 0x002, 0x010
+T = TypeVar("T")
 
 
 class Verdict(Enum):
@@ -43,6 +50,8 @@ class Verdict(Enum):
     NO_ROUTE = "no route"
     NOBODY = "nobody has the address"
     UNKNOWN = "unknown"
+    REPLY_LOST = "reply lost"
+    WRONG_REPLY = "reply from another address"
 
     @property
     def passes(self) -> bool:
@@ -60,43 +69,77 @@ class Stage(Enum):
 
 @dataclass(frozen=True, slots=True)
 class Packet:
-    """The first of a connection. *inport*, *outport* as far as they are known. ``icmp`` is an echo request and has no ports.
+    """The first of a connection, or the *reply* to that. *inport*, *outport* as far as they are known. ``icmp`` is an echo.
 
-    *residents* are ports that are on the *chassis* which routes it: the sender's. *next_hop* is taken if a router has the choice.
-    *gateway* is that of the sender's default route, if that is known.
+    *residents* are the ports on the *node* where it is. *next_hop* is taken if a router has the choice; else *turn* counts the choices off.
+    *gateway* is that of the sender's route, if that is known.
     """
 
     src: Address
     dst: Address
     protocol: str
     port: int = 0
-    source_port: int = 40000
+    source_port: int = SOURCE_PORT
     inport: str = ""
     outport: str = ""
     eth_src: str = ""
     eth_dst: str = ""
     ttl: int = TTL
     residents: frozenset[str] = frozenset()
-    chassis: str = ""
+    node: str = ""
     next_hop: Address | None = None
     gateway: Address | None = None
+    reply: bool = False
+    state: State = State.NEW
+    turn: int = 0
+    mark: int = 0  # it stays on one node
+    label: int = 0  # of its connection, in the zone that gave it its *state*
+
+    @property
+    def flow(self) -> Flow:
+        return Flow(self.protocol, self.src, self.source_port, self.dst, self.port)
 
     @property
     def fields(self) -> Fields:
         version = self.src.version
         family = f"ip{version}"
         fields: dict[str, int | str] = {"ip": 1, family: 1, f"{family}.src": self.src.value, f"{family}.dst": self.dst.value}
-        fields |= {"ip.ttl": self.ttl, "ip.dscp": 0, "ip.ecn": 0, "ct.trk": 1, "ct.new": 1, "eth.type": 0x800 if version == 4 else 0x86DD}
+        fields |= {"ip.ttl": self.ttl, "ip.dscp": 0, "ip.ecn": 0, "eth.type": 0x800 if version == 4 else 0x86DD}
+        fields |= {"pkt.mark": self.mark, "ct_label.obs_point_id": self.label if self.state is State.REPLY else 0}
         fields |= {"inport": self.inport} | ({"outport": self.outport} if self.outport else {})
-        fields |= {resident(name): 1 for name in self.residents}
+        fields |= _flags(self.residents) | dict.fromkeys(self.state.value.split(), 1)
         for name, mac in (("eth.src", self.eth_src), ("eth.dst", self.eth_dst)):
             if mac:
                 fields[name] = int(mac.replace(":", ""), 16)
         if self.protocol == "icmp":
-            word, number, kind = ("icmp4", 1, 8) if version == 4 else ("icmp6", 58, 128)
+            word, number, kind = ("icmp4", 1, 0 if self.reply else 8) if version == 4 else ("icmp6", 58, 129 if self.reply else 128)
             return fields | {"icmp": 1, word: 1, "ip.proto": number, f"{word}.type": kind, f"{word}.code": 0}
         number = NUMBERS[self.protocol]
+        if self.protocol == "tcp":
+            fields["tcp.flags"] = SYN | ACK if self.reply else SYN
         return fields | {self.protocol: 1, "ip.proto": number, f"{self.protocol}.src": self.source_port, f"{self.protocol}.dst": self.port}
+
+
+@lru_cache(64)
+def _flags(residents: frozenset[str]) -> dict[str, int]:
+    return {resident(name): 1 for name in residents}
+
+
+@dataclass(frozen=True, slots=True)
+class Placement:
+    """The node of each port that is bound to one, and of each chassis. If it is empty, everything is on one node."""
+
+    ports: Mapping[str, str] = field(default_factory=dict)
+    nodes: Mapping[str, str] = field(default_factory=dict)
+    _residents: dict[str, frozenset[str]] = field(default_factory=dict)
+
+    def residents(self, node: str) -> frozenset[str]:
+        if node not in self._residents:
+            self._residents[node] = frozenset(port for port, there in self.ports.items() if there == node)
+        return self._residents[node]
+
+    def chassis(self, node: str) -> str:
+        return next((chassis for chassis, name in self.nodes.items() if name == node), "")
 
 
 @dataclass(frozen=True, slots=True)
@@ -108,6 +151,11 @@ class Step:
     verdict: Verdict
     cause: Cause | None = None
     note: str = ""
+    translates: bool = False
+
+    def __str__(self) -> str:
+        by = f" by {self.cause.object or self.cause.table}" if self.cause else ""
+        return f"{self.place}: {self.verdict.value}{by}" + (f" ({self.note})" if self.note else "")
 
 
 @dataclass(slots=True)
@@ -121,8 +169,11 @@ class PacketPath:
     backends: tuple[Socket, ...] = ()
     by_chassis: bool = False  # other nodes have other backends or next hops
     next_hops: tuple[Address, ...] = ()  # among which a router's rule chooses
+    next_hop: Address | None = None  # the one that it chose
+    choices: int = 1  # the most backends or next hops that there were to choose from
+    neighbour: Address | None = None  # whom the frame on the last switch is for, unless it is for the sender's gateway
     places: list[str] = field(default_factory=list)
-    last: Packet | None = None  # as it enters the last switch
+    last: Packet | None = None  # as it leaves the last switch, or as a router answers it
     router_ports: dict[str, int] = field(default_factory=dict)  # those that it passes, each with the number of steps before it
 
     @property
@@ -152,10 +203,18 @@ class PacketPath:
         return next(iter(stopped or caused[-1:] or own), None)
 
 
-def follow(network: LogicalNetwork, packet: Packet, backend: Socket | None = None) -> PacketPath:
-    """*packet* has an ``inport`` of *network*. Where there is a choice, it is balanced to *backend*, else to the first."""
-    walk = _Walk(network, packet, PacketPath(), backend)
-    port: Port | None = network.ports[packet.inport]
+def follow(
+    network: LogicalNetwork,
+    packet: Packet,
+    backend: Socket | None = None,
+    placement: Placement | None = None,
+    connections: Connections | None = None,
+) -> PacketPath:
+    """*packet* has an ``inport`` of *network*: a router's if that replies itself. Where there is a choice, it is balanced to *backend*."""
+    walk = _Walk(network, packet, backend, placement or Placement(), connections or Connections())
+    walk.move(packet.node)
+    own = network.router_ports.get(packet.inport)
+    port = network.ports.get(packet.inport) or (walk.routed(network.routers[own.router], own) if own else None)
     for _ in range(MAX_HOPS):
         if port is None:
             return walk.way
@@ -167,30 +226,32 @@ def follow(network: LogicalNetwork, packet: Packet, backend: Socket | None = Non
 
 def framed(network: LogicalNetwork, packet: Packet) -> Packet:
     """*packet* as its sender puts it on the wire: to whom it belongs on its own link, else to the router."""
-    port = network.ports[packet.inport]
-    out = _Walk(network, packet, PacketPath(), None).addressee(network.switches[port.switch])
-    peer = network.router_ports.get(out.peer) if out else None
-    eth_dst = peer.mac if peer else out.mac if out else ""
-    if out and out.outside and out is not port:
-        eth_dst = HOST_MAC
-    return replace(packet, eth_src=port.mac or OUTSIDE_MAC, eth_dst=eth_dst)
+    port, walk = network.ports[packet.inport], _Walk(network, packet, None, Placement(), Connections())
+    out = walk.addressee(network.switches[port.switch])
+    return replace(packet, eth_src=port.mac or OUTSIDE_MAC, eth_dst=walk.mac_of(out) if out else "")
 
 
 def deciding_rule(network: LogicalNetwork, switch: Switch, packet: Packet, direction: str, *, after_balancing: bool = False) -> Rule | None:
     """The rule that decides about *packet* on *switch*, if any does. Raises ``Unreadable``."""
-    fields, passed = packet.fields, -1
+    met = _matching_rules(network, switch, packet, direction, after_balancing=after_balancing)
+    return met[-1] if met and met[-1].action != "pass" else None
+
+
+def _matching_rules(network: LogicalNetwork, switch: Switch, packet: Packet, direction: str, *, after_balancing: bool) -> list[Rule]:
+    """Those that pass *packet* on to the next tier, and then the one that decides."""
+    fields, passed = packet.fields if switch.rules else {}, list[Rule]()
     for rule in switch.rules:
-        if rule.direction != direction or rule.after_balancing != after_balancing or rule.tier <= passed:
+        if rule.direction != direction or rule.after_balancing != after_balancing or (passed and rule.tier <= passed[-1].tier):
             continue
         try:
             met = parse(rule.match)(fields, network.names)
         except Unreadable as reason:
             raise Unreadable(f"{rule.cause.table} {rule.cause.key}: {reason}") from reason
         if met and rule.action == "pass":
-            passed = rule.tier
+            passed.append(rule)
         elif met:
-            return rule
-    return None
+            return [*passed, rule]
+    return passed
 
 
 def verdict_of(rule: Rule | None) -> Verdict:
@@ -202,44 +263,144 @@ def verdict_of(rule: Rule | None) -> Verdict:
 class _Walk:
     network: LogicalNetwork
     packet: Packet
-    way: PacketPath
     backend: Socket | None
+    placement: Placement
+    connections: Connections
+    way: PacketPath = field(default_factory=PacketPath)
     hop: Address | None = None  # whom the router asks for; before the first router the sender asks for itself
 
     def stop(self, stage: Stage, place: str, verdict: Verdict, cause: Cause | None = None, note: str = "") -> None:
         self.way.steps.append(Step(stage, place, verdict, cause, note))
+
+    def _translated(self, stage: Stage, place: str, cause: Cause | None, note: str) -> None:
+        self.way.steps.append(Step(stage, place, Verdict.ALLOWED, cause, note, translates=True))
+
+    def move(self, node: str) -> None:
+        if node and (node != self.packet.node or not self.packet.residents):
+            self.packet = replace(self.packet, node=node, residents=self.placement.residents(node), state=State.UNTRACKED, mark=0)
+
+    def _choose(self, options: Sequence[T], wanted: T | None) -> T:
+        self.way.choices = max(self.way.choices, len(options))
+        return wanted if wanted is not None and wanted in options else options[self.packet.turn % len(options)]
+
+    def _look_up(self, zone: str, stage: Stage, place: str) -> State:
+        """Asks the connection tracking of this node, which undoes what it did to the request."""
+        flow = self.packet.flow
+        state, restored = self.connections.look_up(Zone(self.packet.node, zone), flow, reply=self.packet.reply)
+        if restored != flow:
+            self._translated(stage, place, None, f"translated back to {restored.sender} -> {restored.receiver}")
+            self.packet = replace(self.packet, src=restored.src, source_port=restored.source_port, dst=restored.dst, port=restored.port)
+        return state
+
+    def _commit(self, zone: str, received: Flow, label: int = 0) -> None:
+        self.connections.commit(Zone(self.packet.node, zone), received, self.packet.flow, label)
+
+    @property
+    def _can_open(self) -> bool:
+        """Whether connection tracking takes the packet for a new connection where it knows none. It translates no other."""
+        return not self.packet.reply or self.packet.protocol == "udp"
 
     # switches
 
     def switched(self, switch: Switch) -> RouterPort | None:
         """Through *switch*; answers the router port that comes next, if any."""
         self.way.places.append(switch.name)
-        self.way.last = self.packet
+        inport = self.network.ports[self.packet.inport]
         out = self.addressee(switch)  # chosen before the packet is balanced: it stays in the frame
-        self._secured(Stage.EGRESS, self.network.ports[self.packet.inport], self.packet.src)
-        self._rules(switch, FROM)
-        if not self._balanced(switch):
-            return None
-        if self.way.backend and self.packet.src == self.packet.dst:
-            assert self.way.front is not None
-            self.packet = replace(self.packet, src=self.way.front)  # OVN sends it straight back, as if the VIP asked
-            out = self.network.ports[self.packet.inport]
-        else:
-            self._rules(switch, FROM, after_balancing=True)
-        if out is None:
-            reached = self.hop or self.packet.dst
-            self.stop(Stage.ROUTE, switch.name, Verdict.NOBODY, note=f"{reached} is no port's in {switch.name}")
-            return None
-        self.packet = replace(self.packet, outport=out.name, eth_dst=out.mac if self.hop else self.packet.eth_dst)
+        self.way.neighbour, there = self.hop or self.packet.dst, self._node_behind(out) if out else ""
+        if out:
+            self.packet = replace(self.packet, eth_dst=self.mac_of(out))
+        if not self.packet.node:  # of a physical network: a router that is on all nodes may get it on any
+            self.move(there or next(iter(self.placement.ports.values()), ""))
         self.way.last = self.packet
-        self._rules(switch, TO)
-        self._secured(Stage.INGRESS, out, self.packet.dst)
+        if (out := self._enter(switch, inport, out)) is None:
+            return None
+        if out is not inport and there not in ("", self.packet.node):
+            if switch.wire:  # no tunnel is used on such a switch
+                self._leave(switch, switch.wire)
+                self.move(there)
+                if (out := self._enter(switch, switch.wire, out)) is None:
+                    return None
+            elif not out.peer:
+                self.move(there)
+        self._leave(switch, out)
+        self.way.last = replace(self.packet, inport=inport.name)
         if out.peer:
             return self.network.router_ports.get(out.peer)
         if out.outside:
             self.stop(Stage.INGRESS, out.name, Verdict.ALLOWED, out.cause, f"leaves the cluster {out.outside}")
         self.way.port = out.name
         return None
+
+    def _enter(self, switch: Switch, port: Port, out: Port | None) -> Port | None:
+        """The ingress pipeline. Answers the port that the packet goes to: *out*, unless it is sent straight back or ends here."""
+        self.packet = replace(self.packet, inport=port.name, outport="", state=State.UNTRACKED)
+        self._secured(Stage.EGRESS, port, self.packet.src)
+        received = self.packet.flow
+        tracked = self._track(switch, port, FROM)
+        if self.packet.dst != received.dst:  # the reply of a pod that is its own endpoint
+            return port
+        met = self._rules(switch, FROM)
+        self._mark(switch, FROM)
+        if self.packet.state is State.NEW and not self._balanced_by(self.network.balancers(switch, self._chassis), switch.name):
+            return None
+        if self.packet.dst != received.dst and self.packet.src == self.packet.dst:
+            assert self.way.front is not None
+            self.connections.commit(Zone(self.packet.node, port.name), received, received)
+            self.packet, out = replace(self.packet, src=self.way.front), port  # OVN sends it straight back, as if the VIP asked
+        else:
+            met += self._rules(switch, FROM, after_balancing=True)
+        self._remember(switch, port, received, met, tracked=tracked)
+        if out is None:
+            self.stop(Stage.ROUTE, switch.name, Verdict.NOBODY, note=f"{self.way.neighbour} is no port's in {switch.name}")
+        return out
+
+    def _leave(self, switch: Switch, port: Port) -> None:
+        """The egress pipeline. Where it does not track, it has the state that the ingress pipeline found on this node."""
+        self.packet = replace(self.packet, outport=port.name)
+        tracked = self._track(switch, port, TO)
+        if not tracked and not switch.stateful and (port.peer or port is switch.wire):
+            self.packet = replace(self.packet, state=State.UNTRACKED)
+        self._remember(switch, port, self.packet.flow, self._rules(switch, TO), tracked=tracked)
+        self._mark(switch, TO)
+        self._secured(Stage.INGRESS, port, self.packet.dst)
+
+    def _mark(self, switch: Switch, direction: str) -> None:
+        marking = next((one for one in switch.markings if one.direction == direction and self._matches(one.match)), None)
+        if marking and marking.mark is not None:
+            self.packet = replace(self.packet, mark=marking.mark)
+
+    @property
+    def _chassis(self) -> str:
+        return self.placement.chassis(self.packet.node)
+
+    def _track(self, switch: Switch, port: Port, direction: str) -> bool:
+        """Whether the packet is tracked at *port*. Then it gets its state, and a reply is translated back."""
+        if not switch.tracks(port):
+            return False
+        exempting = [rule.match for rule in switch.rules if rule.action == "allow-stateless" and rule.direction == direction]
+        if exempting and self._matches(*exempting):
+            return False
+        label = self.connections.label(Zone(self.packet.node, port.name), self.packet.flow)
+        state = self._look_up(port.name, Stage.BALANCE, switch.name)
+        self.packet = replace(self.packet, state=state, label=label)
+        return True
+
+    def _matches(self, *matches: str) -> bool:
+        """Whether one of *matches* is true. One that cannot be read makes the verdict unknown."""
+        fields = self.packet.fields
+        try:
+            return any(parse(match)(fields, self.network.names) for match in matches)
+        except Unreadable as reason:
+            self.stop(Stage.ROUTE, self.way.places[-1], Verdict.UNKNOWN, note=str(reason))
+            return False
+
+    def _remember(self, switch: Switch, port: Port, received: Flow, met: Sequence[Rule], *, tracked: bool) -> None:
+        """A switch commits even what it has not tracked, unless a rule of the first tier has decided."""
+        if self._can_open and switch.tracks(port) and (tracked or not met or met[0].tier > 0 or met[0].action == "pass"):
+            self._commit(port.name, received, next((rule.label for rule in reversed(met) if rule.label), 0))
+            if tracked and switch.rules and not self.packet.reply:
+                self.connections.waiting[Zone(self.packet.node, port.name)] = None
 
     def _secured(self, stage: Stage, port: Port, address: Address) -> None:
         if port.secured and address not in port.secured:
@@ -248,46 +409,63 @@ class _Walk:
 
     def addressee(self, switch: Switch) -> Port | None:
         """The port that the frame is for."""
-        outside = next((port for port in switch.ports.values() if port.type == "localnet"), None)
-        if self.hop is not None:
-            return self._holder(switch, self.hop) or outside
         dst, version = self.packet.dst, self.packet.dst.version
-        ways = [(port, peer) for port in switch.ports.values() if (peer := self.network.router_ports.get(port.peer))]
-        for port, peer in ways:
-            if any(own == dst for own, _ in peer.networks):
-                return port
+        learned = switch.ports.get(self.connections.neighbours.get((switch.name, self.hop or dst), ""))
+        if learned and learned.name != self.packet.inport:
+            return learned
+        if self.hop is not None:
+            return self._holder(switch, self.hop) or switch.wire
+        ways = [(port, peer) for port in switch.to_routers if (peer := self.network.router_ports.get(port.peer))]
         if not ways or any(peer.reaches(dst) for _, peer in ways):
-            return self._holder(switch, dst) or outside
-        if outside and (gateway := self.packet.gateway):  # a router may have a port in a physical network without being its gateway
-            routers = (port for port, peer in ways if any(own == gateway for own, _ in peer.networks))
-            return next(routers, None) or self._holder(switch, gateway) or outside
+            return self._holder(switch, dst) or switch.wire
+        # a router may have a port in a physical network without being its gateway
+        if self.packet.gateway and (gateway := self._holder(switch, self.packet.gateway) or switch.wire):
+            return gateway
         ways.sort(key=lambda way: not way[1].reaches(self.packet.src))  # the sender's gateway is in its own network
-        return next((port for port, peer in ways if any(own.version == version for own, _ in peer.networks)), outside)
+        return next((port for port, peer in ways if any(own.version == version for own, _ in peer.networks)), switch.wire)
 
     def _holder(self, switch: Switch, address: Address) -> Port | None:
-        """The port that has *address*, or that of a router which answers for it. No frame goes back to where it came from."""
-        port = switch.holder(address)
-        if port is None and (router := self.network.answering(switch, address)) and router.name != self.packet.inport:
-            return router
-        return port
+        """The port that has *address*, or that of a router which answers for it. A router sends to itself only on another node."""
+        if port := switch.holders.get(address):
+            return port
+        router = self.network.answering(switch, address)
+        return router if router and (router.name != self.packet.inport or self._node_behind(router) not in ("", self.packet.node)) else None
 
-    def _rules(self, switch: Switch, direction: str, *, after_balancing: bool = False) -> None:
+    def _distributed(self, peer: RouterPort) -> Translation | None:
+        """The translation that a pod's node does for the address which the frame is for."""
+        asked = self.hop or self.packet.dst
+        return next((one for one in self.network.routers[peer.router].translations if one.mac and one.outer == asked), None)
+
+    def mac_of(self, port: Port) -> str:
+        if peer := self.network.router_ports.get(port.peer):
+            return distributed.mac if (distributed := self._distributed(peer)) else peer.mac
+        return HOST_MAC if port.outside and port.name != self.packet.inport else port.mac
+
+    def _node_behind(self, port: Port) -> str:
+        """The node that takes the frame for *port*; empty if each does."""
+        if peer := self.network.router_ports.get(port.peer):
+            return self._translating_node(self._distributed(peer), peer)
+        return self.placement.ports.get(port.name, "")
+
+    def _rules(self, switch: Switch, direction: str, *, after_balancing: bool = False) -> list[Rule]:
         stage, port = (Stage.EGRESS, self.packet.inport) if direction == FROM else (Stage.INGRESS, self.packet.outport)
         place = f"{switch.name}, {'from' if direction == FROM else 'to'} {port}"
+        if self.packet.state is State.INVALID and switch.rules and not after_balancing:
+            where = f" on {self.packet.node}" if self.packet.node else ""
+            self.stop(stage, place, Verdict.DROPPED, note=f"connection tracking of this port{where} has not seen the request")
+        if self.packet.state in (State.REPLY, State.INVALID):
+            return []
         try:
-            rule = deciding_rule(self.network, switch, self.packet, direction, after_balancing=after_balancing)
+            met = _matching_rules(self.network, switch, self.packet, direction, after_balancing=after_balancing)
         except Unreadable as reason:
             self.stop(stage, place, Verdict.UNKNOWN, note=str(reason))
-            return
+            return []
+        rule = next((rule for rule in met if rule.action != "pass"), None)
         self.stop(stage, place, verdict_of(rule), rule.cause if rule else None)
-
-    def _balanced(self, switch: Switch) -> bool:
-        """Puts the backend's address into the packet; false if there is none."""
-        if self.network.ports[self.packet.inport].peer or self.way.backend:
-            return True
-        return self._balanced_by(self.network.balancers(switch, self.packet.chassis), switch.name)
+        return met
 
     def _balanced_by(self, balancers: Iterable[Balancer], place: str) -> bool:
+        """Puts the backend's address into the packet; false if there is none."""
         front = self.packet.dst, self.packet.port
         for balancer in balancers:
             if balancer.protocol != self.packet.protocol or front not in balancer.fronts:
@@ -297,8 +475,7 @@ class _Walk:
                 verdict = Verdict.REJECTED if balancer.reject else Verdict.DROPPED
                 self.stop(Stage.BALANCE, place, verdict, cause, "there is no endpoint")
                 return False
-            chosen = self.backend if self.backend in backends else backends[0]
-            assert chosen is not None
+            chosen = self._choose(backends, self.backend)
             self.stop(Stage.BALANCE, place, Verdict.ALLOWED, cause, f"to {socket(*chosen)}, one of {len(backends)}")
             seen = next((address for address in balancer.loopback if address.version == front[0].version), front[0])
             self.way.front, self.way.backend, self.way.backends, self.way.by_chassis = seen, chosen, backends, balancer.template
@@ -310,69 +487,123 @@ class _Walk:
 
     def routed(self, router: Router, entry: RouterPort) -> Port | None:
         """Through *router*; answers the switch port behind the one that it leaves by."""
-        if self.way.places[-1] != router.name:  # else it came straight back
+        if self.way.places[-1:] != [router.name]:  # else it came straight back
             self.way.places.append(router.name)
-        self.packet = replace(self.packet, inport=entry.name, outport="", ttl=self.packet.ttl - 1)
+        self.packet = replace(self.packet, inport=entry.name, outport="", ttl=self.packet.ttl - 1, state=State.UNTRACKED)
         self.way.router_ports.setdefault(entry.name, len(self.way.steps))
-        if not self._let_in(router, entry):
+        if self.packet.ttl <= 0:
+            self.stop(Stage.ROUTE, router.name, Verdict.NO_ROUTE, note="the packet goes round in circles")
             return None
-        dst = self.packet.dst
-        if own := next((port for port in router.ports.values() if any(address == dst for address, _ in port.networks)), None):
-            self.way.port = own.name
-            if self.packet.protocol != "icmp":
-                self.stop(Stage.ROUTE, router.name, Verdict.REJECTED, note=f"{dst} is the router's own address, which answers pings only")
+        if not self._let_in(router, entry) or self._is_for(router):
             return None
         out, self.hop = self._route(router, entry)
         if out is None:
             return None
         self.way.router_ports.setdefault(out.name, len(self.way.steps))
-        self._let_out(router, out)
-        if known := [one for one in router.translations if one.outer == dst and out.reaches(dst)]:
-            if any(one.inward for one in known):
-                return self.routed(router, out)
-            note = f"{dst} is only what hosts outside see; no rule leads from there to a pod"
-            self.stop(Stage.ROUTE, router.name, Verdict.NOBODY, known[0].cause, note)
+        dst = self.packet.dst
+        known = [one for one in router.translations if one.outer == dst and one.is_at(out)]
+        if out is entry and known:
+            note = "no request was sent from there" if self.packet.reply else "no rule leads from there to a pod"
+            self.stop(Stage.ROUTE, router.name, Verdict.NOBODY, known[0].cause, f"{dst} is only what hosts outside see; {note}")
             return None
         if out is entry and any(front == dst for balancer in router.balancers for front, _ in balancer.fronts):
             self.stop(Stage.BALANCE, router.name, Verdict.NOBODY, note=f"only other ports of {dst} are balanced")
             return None
+        self.packet = replace(self.packet, outport=out.name, eth_src=out.mac)
+        self._let_out(router, entry, out)
+        if any(self._is_here(one, out) for one in known):
+            return self.routed(router, out)
         behind = self.network.behind(out.name)
         if behind is None:
             self.stop(Stage.ROUTE, router.name, Verdict.UNKNOWN, note=f"what is behind {out.name} is not followed")
             return None
-        self.packet = replace(self.packet, inport=behind.name, outport="", eth_src=out.mac)
+        self.packet = replace(self.packet, inport=behind.name, outport="")
         return behind
 
-    def _let_in(self, router: Router, entry: RouterPort) -> bool:
-        """Who comes by the network of an address that the router translates reaches whom that stands for; false if that is nobody."""
-        asked = self.packet.dst
-        if not entry.reaches(asked):
-            return True
-        if not self._balanced_by(router.balancers, router.name):
+    def _is_for(self, router: Router) -> bool:
+        """Whether the packet ends at an address of *router*. One that stands for pods is the router's for pings only."""
+        dst, is_ping = self.packet.dst, self.packet.protocol == "icmp" and not self.packet.reply
+        own = next((port for port in router.ports.values() if any(address == dst for address, _ in port.networks)), None)
+        if own is None or (not is_ping and any(one.outer == dst for one in router.translations)):
             return False
-        if inward := next((one for one in router.translations if one.inward and one.outer == self.packet.dst), None):
-            inner = Address(asked.version, inward.inner.first)
-            self.stop(Stage.ROUTE, router.name, Verdict.ALLOWED, inward.cause, f"{asked} stands for {inner}")
-            self.packet = replace(self.packet, dst=inner)
+        self.way.port, self.way.last = own.name, self.packet
+        if not is_ping:
+            self.stop(Stage.ROUTE, router.name, Verdict.REJECTED, note=f"{dst} is the router's own address, which answers pings only")
         return True
 
-    def _let_out(self, router: Router, out: RouterPort) -> None:
-        """Who leaves by the network of an address that stands for the sender is seen with that."""
-        src = self.packet.src
-        if seen := next((one for one in router.translations if one.inner.contains(src) and out.reaches(one.outer)), None):
-            self.stop(Stage.ROUTE, router.name, Verdict.ALLOWED, seen.cause, f"{src} is seen as {seen.outer}")
-            self.packet = replace(self.packet, src=seen.outer)
+    def _translating_node(self, translation: Translation | None, port: RouterPort) -> str:
+        if translation and translation.mac:
+            parent = self.network.shared.get(translation.port)
+            return self.placement.ports.get(parent.name if parent else translation.port, "")
+        return self.placement.nodes.get(port.chassis, "")
+
+    def _is_here(self, translation: Translation | None, port: RouterPort) -> bool:
+        return self._translating_node(translation, port) in ("", self.packet.node)
+
+    def _applying(self, translations: Iterable[Translation], port: RouterPort) -> list[Translation]:
+        here = (one for one in translations if one.is_at(port) and self._is_here(one, port))
+        return [one for one in here if not one.match or self._matches(one.match)]
+
+    def _let_in(self, router: Router, entry: RouterPort) -> bool:
+        """Who comes by the network of an address that the router translates reaches whom that stands for; false if that is nobody.
+
+        Its balancers work for all that a gateway node routes.
+        """
+        if any(one.outer == self.packet.dst and one.is_at(entry) and not one.stateless for one in router.translations):
+            self._look_up(f"sources of {router.name}", Stage.ROUTE, router.name)
+        received = self.packet.flow
+        on_gateway = any(port.chassis and port.chassis == self._chassis for port in router.ports.values())
+        if self._can_open and (on_gateway or entry.reaches(received.dst)) and not self._balanced_by(router.balancers, router.name):
+            return False
+        for inward in self._applying((one for one in router.translations if one.inward and one.outer == self.packet.dst), entry)[:1]:
+            if inward.stateless or self._can_open:
+                inner = Address(received.dst.version, inward.inner.first)
+                self._translated(Stage.ROUTE, router.name, inward.cause, f"{received.dst} stands for {inner}")
+                self.packet = replace(self.packet, dst=inner)
+            if inward.stateless:
+                return True
+        if self.packet.flow != received:
+            self._commit(f"destinations of {router.name}", received)
+        return True
+
+    def _let_out(self, router: Router, entry: RouterPort, out: RouterPort) -> None:
+        """Who leaves by the network of an address that stands for the sender is seen with that. The gateway node does it, or the pod's."""
+        packet, sources = self.packet, f"sources of {router.name}"
+        if any(not one.inward and one.inner.contains(packet.dst) and one.is_at(entry) for one in router.translations):
+            self._commit(sources, packet.flow)  # so that the reply keeps its source
+        own = [one for one in router.translations if one.inner.contains(packet.src) and one.is_at(out)]
+        is_backend = bool(out.chassis) and any(
+            (packet.src, packet.source_port) in backends
+            for balancer in router.balancers
+            if balancer.protocol == packet.protocol
+            for backends, _ in balancer.fronts.values()
+        )
+        if is_backend or not any(one.mac and self._is_here(one, out) for one in own):
+            self.move(self._translating_node(None, out))
+        is_target = is_backend or any(one.inward and not one.stateless for one in own)
+        if is_target and self._look_up(f"destinations of {router.name}", Stage.ROUTE, router.name) is State.REPLY:
+            self.packet = replace(self.packet, eth_src=next((one.mac for one in own if one.mac and not is_backend), out.mac))
+            return
+        for seen in self._applying((one for one in own if one.outward), out)[:1]:
+            if not seen.inward and self._look_up(sources, Stage.ROUTE, router.name) is State.REPLY:
+                return
+            if seen.stateless or self._can_open:
+                self._translated(Stage.ROUTE, router.name, seen.cause, f"{packet.src} is seen as {seen.outer}")
+                self.packet = replace(self.packet, src=seen.outer, eth_src=seen.mac or out.mac)
+                if not seen.stateless:
+                    self._commit(sources, packet.flow)
 
     def _route(self, router: Router, entry: RouterPort) -> tuple[RouterPort | None, Address | None]:
         """Port and next hop. The router's own rules are asked when there is a route, and have the last word."""
-        out, hop, cause = _routed(router, entry.table, self.packet)
+        routes = _routed(router, entry.table, self.packet)
+        hops = list(routes)
+        out, cause = routes[hops[0]]
         if out is None:
             discarded = cause is not None
             self.stop(Stage.ROUTE, router.name, Verdict.DROPPED if discarded else Verdict.NO_ROUTE, cause, "" if discarded else "no route")
             return None, None
-        self.packet = replace(self.packet, outport=out.name)
         try:
-            rule = self._matching_rule(router)
+            rule = self._matching_rule(router, replace(self.packet, outport=out.name).fields)
         except Unreadable as reason:
             self.stop(Stage.ROUTE, router.name, Verdict.UNKNOWN, note=str(reason))
             return None, None
@@ -380,39 +611,44 @@ class _Walk:
             self.stop(Stage.ROUTE, router.name, Verdict.DROPPED, rule.cause)
             return None, None
         if rule and rule.action == "reroute":
-            hops = [hop for hop in rule.next_hops if hop.version == self.packet.dst.version]
-            hop = self.packet.next_hop if self.packet.next_hop and self.packet.next_hop in hops else hops[0] if hops else hop
-            self.way.next_hops = tuple(hops) if len(hops) > 1 else self.way.next_hops
+            hops = [hop for hop in rule.next_hops if hop.version == self.packet.dst.version] or hops
+            routes = {hop: (next((port for port in router.ports.values() if port.reaches(hop)), None), rule.cause) for hop in hops}
             self.way.by_chassis |= not rule.chain and "is_chassis_resident" in rule.match
-            out, cause = next((port for port in router.ports.values() if port.reaches(hop)), None), rule.cause
+        hop = self._choose(hops, self.packet.next_hop)
+        if len(hops) > 1:
+            self.way.next_hops, self.way.next_hop = tuple(hops), hop
+        out, cause = routes[hop]
         if out is None:
             self.stop(Stage.ROUTE, router.name, Verdict.NO_ROUTE, cause, f"{hop} is in no network of the router")
             return None, None
         self.stop(Stage.ROUTE, router.name, Verdict.ALLOWED, cause, f"by {hop}" if hop != self.packet.dst else f"by {out.name}")
         return out, hop
 
-    def _matching_rule(self, router: Router, chain: str = "") -> RouterRule | None:
+    def _matching_rule(self, router: Router, fields: Fields, chain: str = "") -> RouterRule | None:
         for rule in router.rules:
             try:
-                if rule.chain == chain and parse(rule.match)(self.packet.fields, self.network.names):
-                    return self._matching_rule(router, rule.jump) if rule.action == "jump" else rule
+                if rule.chain == chain and parse(rule.match)(fields, self.network.names):
+                    return self._matching_rule(router, fields, rule.jump) if rule.action == "jump" else rule
             except Unreadable as reason:
                 raise Unreadable(f"{rule.cause.table} {rule.cause.key}: {reason}") from reason
         return None
 
 
-def _routed(router: Router, table: str, packet: Packet) -> tuple[RouterPort | None, Address, Cause | None]:
-    """The longest prefix; of two of one length a network of the router's own, then by destination, then by source (ovn-nb(5))."""
+def _routed(router: Router, table: str, packet: Packet) -> dict[Address, tuple[RouterPort | None, Cause | None]]:
+    """The best routes by their next hops: the longest prefix; of one length a network of the router's own, then by destination, then by
+    source (ovn-nb(5)).
+    """
     best: tuple[int, int] = (-1, 0)
-    chosen: tuple[RouterPort | None, Address, Cause | None] = (None, packet.dst, None)
+    chosen: dict[Address, tuple[RouterPort | None, Cause | None]] = {packet.dst: (None, None)}
     for port in router.ports.values():
         for _, block in port.networks:
             if block.contains(packet.dst) and (block.prefix, 2) > best:
-                best, chosen = (block.prefix, 2), (port, packet.dst, None)
+                best, chosen = (block.prefix, 2), {packet.dst: (port, None)}
     for route in router.routes:
-        rank = (route.block.prefix, 0 if route.by_source else 1)
-        if route.table == table and route.block.contains(packet.src if route.by_source else packet.dst) and rank > best:
-            best, chosen = rank, (*_out(router, route), route.cause)
+        if route.table == table and route.block.contains(packet.src if route.by_source else packet.dst):
+            rank, (out, hop) = (route.block.prefix, 0 if route.by_source else 1), _out(router, route)
+            if rank >= best:
+                best, chosen = rank, {**(chosen if rank == best else {}), hop: (out, route.cause)}
     return chosen
 
 

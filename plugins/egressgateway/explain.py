@@ -41,13 +41,14 @@ def of_pod(pod: Pod, view: View, cluster: ClusterConfig) -> Iterator[str]:
 
 def hop(packet: Arrival, view: View, cluster: ClusterConfig) -> Iterator[Hop]:
     """What a replica does with a packet that passes it."""
-    for gateway in view.list(GATEWAYS):
+    for gateway in () if packet.node else view.list(GATEWAYS):
         if (setup := decide(gateway, view, cluster).setup) is None:
             continue
         replicas = replicas_of(setup, view, cluster)
         if not packet.port_name and is_routed(setup, packet.destination) and _holder(setup, packet.destination, view):
             for replica in active_replicas(replicas)[:1]:  # the routers outside choose one
-                yield _passed_on(replace(packet, port_name=replica.external.port), setup, replica, view)
+                passed = _passed_on(replace(packet, port_name=replica.external.port), setup, replica, view)
+                yield replace(passed, received_at=replica.external.port if replica.external.in_ovn else "")
         for replica in replicas:
             is_its_own = str(packet.destination) in (*replica.internal.addresses, *replica.external.addresses)
             if packet.port_name in (replica.internal.port, replica.external.port) and not is_its_own:
@@ -67,7 +68,7 @@ def _passed_on(packet: Arrival, setup: Setup, replica: Replica, view: View) -> H
     what = "keeps its source" if source == packet.source else f"translates its source to {source}"
     if setup.frr.vni:
         return Hop(f"{who} {what} ({rule}), and sends it into the EVPN with VNI {setup.frr.vni}")
-    onward = replace(packet, source=source, port_name=replica.external.port) if replica.external.in_ovn else None
+    onward = replace(packet, source=source, port_name=replica.external.port if replica.external.in_ovn else "")
     return Hop(f"{who} {what} ({rule}), and sends it into Subnet {setup.external.metadata.name}", sent=onward)
 
 

@@ -3,15 +3,17 @@
 from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
+from dataclasses import replace
 
 from ovnloom.plugins.natgateway import qos
-from ovnloom.plugins.natgateway.entries import NatTables
+from ovnloom.plugins.natgateway.entries import ROUTED_REQUEST_TTL, NatTables
 from ovnloom.plugins.natgateway.gateways import Gateway, resolve
 from ovnloom.plugins.natgateway.model import EIPS, EXTERNAL, GATEWAY_OF_POD, GATEWAYS, IptablesEIP, VpcNatGateway, block_of
 from ovnloom.plugins.natgateway.pod_configs import rule_entry
 from ovnloom.plugins.natgateway.replicas import Replica, replicas_of
 from ovnloom.plugins.natgateway.rules import RULES, IptablesSnatRule, NatMapping, Rule, in_effect, kind_and_name, rules_of_gateway
 from ovnloom.sdk import Arrival, ClusterConfig, Hop, Pod, View, net
+from ovnloom.sdk.names import in_ovn
 
 
 def of_gateway(obj: VpcNatGateway, view: View, cluster: ClusterConfig) -> Iterator[str]:
@@ -70,31 +72,39 @@ def of_pod(pod: Pod, view: View, cluster: ClusterConfig) -> Iterator[str]:
 
 def hop(packet: Arrival, view: View, cluster: ClusterConfig, *, filtered: bool) -> Hop | None:
     """What a gateway does with a packet that reaches its Pod, or that comes from outside for one of its EIPs."""
-    for gateway, replicas in _gateways(view, cluster):
-        has_address = any(str(packet.destination) in eip.addresses for eip in view.select(EIPS, "gateway", gateway.name))
-        if packet.port_name:
-            replica = next((one for one in replicas if one.lease and one.lease.port == packet.port_name), None)
-            if replica is None or any(block.contains(packet.destination) for block in gateway.lan.blocks):
-                continue
-        elif not has_address:
+    for gateway, replicas in () if packet.node else _gateways(view, cluster):
+        replica = next((one for one in replicas if one.lease and one.lease.port == packet.port_name), None)
+        from_vpc = replica is not None
+        if from_vpc and any(block.contains(packet.destination) for block in gateway.lan.blocks):
             continue
-        elif not replicas:
+        if not from_vpc and packet.port_name and not any(_external_port(gateway, one, view) == packet.port_name for one in replicas):
+            continue
+        has_address = any(str(packet.destination) in eip.addresses for eip in view.select(EIPS, "gateway", gateway.name))
+        if not from_vpc and not has_address:
+            continue
+        if not replicas:
             return Hop(f"VpcNatGateway {gateway.name} has no Pod", dropped=True)
-        else:
-            replica = replicas[0]
+        replica = replica or replicas[0]
         tables, rules = _tables(gateway, view)
-        by = f"VpcNatGateway {gateway.name}, {_where(replica)}"
+        by, external_port = f"VpcNatGateway {gateway.name}, {_where(replica)}", _external_port(gateway, replica, view)
         if has_address:
-            return _inbound(packet, replica, tables, rules, by)
+            return replace(_inbound(packet, replica, tables, rules, by, from_vpc=from_vpc), received_at=external_port)
+        onward = replace(packet, port_name=external_port)
         if source := _source_for(packet.source, tables):
-            return Hop(
-                f"{by}: {rules[source[1]]} gives it the source {source[0]}, and it leaves into Subnet {gateway.spec.external_subnet}"
-            )
-        return Hop(f"{by}: no IptablesSnatRule or IptablesFIPRule has the source {packet.source}", dropped=filtered)
+            what = f"{rules[source[1]]} gives it the source {source[0]}, and it leaves into Subnet {gateway.spec.external_subnet}"
+            return Hop(f"{by}: {what}", sent=replace(onward, source=net.address(source[0])))
+        message = f"{by}: no IptablesSnatRule or IptablesFIPRule has the source {packet.source}"
+        return Hop(message, dropped=filtered, sent=None if filtered else onward)
     return None
 
 
-def _inbound(packet: Arrival, replica: Replica, tables: NatTables, rules: dict[str, str], by: str) -> Hop:
+def _external_port(gateway: Gateway, replica: Replica, view: View) -> str:
+    """Empty if the interface is no port of OVN."""
+    leases = view.leases(replica.pod) if in_ovn(gateway.external.spec.provider) else ()
+    return next((lease.port for lease in leases if lease.subnet == gateway.spec.external_subnet), "")
+
+
+def _inbound(packet: Arrival, replica: Replica, tables: NatTables, rules: dict[str, str], by: str, *, from_vpc: bool) -> Hop:
     external = str(packet.destination)
     backends = next((ours for port, ours in tables.ports.items() if port == (external, packet.protocol, packet.port)), {})
     if backends:
@@ -102,12 +112,13 @@ def _inbound(packet: Arrival, replica: Replica, tables: NatTables, rules: dict[s
     elif external in tables.inbound:
         (internal, name), port = tables.inbound[external], packet.port
     elif packet.protocol == "icmp":
-        return Hop(f"{by}: answers the ping itself, because no IptablesFIPRule has {external}")
+        return Hop(f"{by}: answers the ping itself, because no IptablesFIPRule has {external}", answered=True)
     else:
         return Hop(f"{by}: no rule forwards port {packet.port}/{packet.protocol} of {external}", dropped=True)
-    source = packet.destination if packet.port_name else packet.source  # from inside the Vpc
+    source = packet.destination if from_vpc else packet.source
     target = (_socket(internal, port) if port else internal) + (f", one of {len(backends)}" if len(backends) > 1 else "")
-    sent = Arrival(source, net.address(internal), packet.protocol, port, replica.lease.port) if replica.lease else None
+    lease = replica.lease
+    sent = Arrival(source, net.address(internal), packet.protocol, port, lease.port, ttl=ROUTED_REQUEST_TTL) if lease else None
     return Hop(f"{by}: {rules[name]} sends it on to {target}, from {source}", sent=sent)
 
 

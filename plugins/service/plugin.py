@@ -6,7 +6,7 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import replace
 from functools import partial
 
-from ovnloom.plugins.service import balancing, model, outside, permitted, rows
+from ovnloom.plugins.service import balancing, model, outside, permitted, rows, trace
 from ovnloom.plugins.service.facts import client_address_warnings, facts, unmet
 from ovnloom.plugins.service.fields import FIELDS
 from ovnloom.plugins.service.model import ENDPOINT_SLICES, RULE_VIP, SERVICES, SWITCH_LB_RULES, Service, SwitchLbRule
@@ -19,8 +19,10 @@ from ovnloom.sdk import (
     NODES,
     SUBNETS,
     AddressRequest,
+    Arrival,
     Cluster,
     Contribution,
+    Hop,
     Kind,
     Namespace,
     NotYet,
@@ -140,6 +142,10 @@ class ServicePlugin(Plugin):
         if isinstance(obj, Service) and obj.is_balanced and self.cluster.non_primary_cni:
             return [OF_OTHER_PLUGIN]
         return facts(obj, view, self.cluster) if isinstance(obj, Service) else ()
+
+    @hookimpl
+    def trace(self, packet: Arrival, view: View) -> Iterable[Hop]:
+        return trace.hop(packet, view, self.cluster)
 
     def _subnet(self, subnet: Subnet, view: View) -> Iterator[Contribution]:
         name, spec = subnet.metadata.name, subnet.spec

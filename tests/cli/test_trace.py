@@ -133,7 +133,7 @@ def traced(world: FakeCluster, source: str, target: str, protocol: str = "", fam
         ("default/a", "svc/default/web", 0, "say which of its ports you mean, as in svc/default/web:"),
         ("default/a", "svc/default/web:81", 0, "it has 443/tcp, 80/tcp"),
         ("svc/default/web", "default/b:80", 0, "a Service is a target only"),
-        ("node/n1", "svc/default/web:80", 0, "its own kube-proxy"),
+        ("198.51.100.7", "svc/default/web:80", 0, "from outside, ask a NodePort"),
         ("default/a", "default/six:80", 6, "have no addresses of IPv6"),
         ("default/a", "fd00::1", 0, "have no addresses of one family"),
         ("198.51.100.7", "198.51.100.8", 0, "so the target must be a pod"),

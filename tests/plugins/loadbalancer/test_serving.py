@@ -7,7 +7,6 @@ from typing import Any
 import pytest
 
 from ovnloom.cli.trace.ends import TraceRequest
-from ovnloom.cli.trace.question import Resolver
 from ovnloom.core.net import address
 from ovnloom.core.trace.network import LogicalNetwork
 from ovnloom.core.trace.walk import Packet, PacketPath, Verdict, follow, framed
@@ -15,6 +14,7 @@ from ovnloom.plugins.loadbalancer.model import SERVICES, SOURCE_RANGES
 from ovnloom.plugins.loadbalancer.plugin import LoadBalancerPlugin
 from ovnloom.sdk.names import EXTERNAL_SUBNET
 from ovnloom.sdk.testing import FakeCluster, counts, pod
+from tests.cli.test_trace import tracer
 from tests.plugins.loadbalancer.words import DUAL, FIRST, FIRST6, GATEWAY, balanced, connected, ingress, on_router, records, told
 from tests.plugins.service.words import endpoint, piece, service, vips
 from tests.plugins.vpc.objects import gateway, manifest, physical
@@ -23,9 +23,7 @@ FAR = "198.51.100.7"
 
 
 def traced(cluster: FakeCluster, source: str, target: str) -> PacketPath:
-    network = LogicalNetwork(cluster.engine.store)
-    packet, _ = Resolver(network, cluster.caches).packet(TraceRequest.read(source, target))
-    return follow(network, packet)
+    return tracer(cluster).desired(TraceRequest.read(source, target)).desired
 
 
 def policies(cluster: FakeCluster) -> list[tuple[str, set[str]]]:

@@ -14,7 +14,7 @@ from ovnloom.cli.trace.question import Resolver
 from ovnloom.core.trace.live import Database
 from ovnloom.core.trace.network import LogicalNetwork
 from ovnloom.plugins.natgateway.model import EIPS, GATEWAYS
-from ovnloom.sdk import PODS, Invalid
+from ovnloom.sdk import PODS
 from ovnloom.sdk.names import IP_ADDRESS, LOGICAL_SWITCH
 from ovnloom.sdk.testing import FakeCluster, pod
 from tests.plugins.natgateway.objects import POD, SYSTEM, dnat, eip, fip, policy, serving, snat
@@ -69,5 +69,4 @@ def test_hook_trace_follows_a_packet_through_the_gateway(cluster: FakeCluster, s
 
 
 def test_a_trace_to_a_port_without_a_rule_says_so(cluster: FakeCluster) -> None:
-    with pytest.raises(Invalid, match="no rule forwards port 81/tcp"):
-        traced(cluster, "203.0.113.9", "198.51.100.7:81")
+    assert f"verdict: dropped: {BY}: no rule forwards port 81/tcp" in report.text(traced(cluster, "203.0.113.9", "198.51.100.7:81"))
