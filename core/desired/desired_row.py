@@ -78,11 +78,13 @@ class DesiredRow:
         return (first, other) if self.disputed(first, other) else None
 
     def disputed(self, contributor: Contributor, other: Contributor) -> bool:
-        """Whether both contribute the row differently. A plugin may contribute one row because of two objects:
-        the two pods of a virtual machine that migrates.
+        """Whether both contribute the row differently. A plugin may contribute one row because of two objects: the two pods of a
+        virtual machine that migrates. Two plugins may share only a row that lives in another, such as an ACL or a router policy.
         """
         wanted, others = pairs.get(self._definitions, contributor), pairs.get(self._definitions, other)
-        return wanted is not None and others is not None and (contributor.plugin != other.plugin or wanted != others)
+        if wanted is None or others is None:
+            return False
+        return wanted != others or (contributor.plugin != other.plugin and cast("Row", self._unpacker.unpack(wanted)[0]).parent is None)
 
     # elements of its columns
 

@@ -66,7 +66,8 @@ class Row(msgspec.Struct, frozen=True):
     deleted while no controller ran then go at the next start. Without it they stay until no object has errors.
 
     If two plugins return the same row, the first one keeps it, and the other one's object gets an Event ``RowConflict`` and is not
-    ``Ready``. Objects of one plugin may share a row if they want the same of it: it goes with the last of them.
+    ``Ready``. Objects of one plugin may share a row if they want the same of it: it goes with the last of them. So may two
+    plugins, if the row has a *parent*.
     """
 
     table: str
