@@ -36,7 +36,7 @@ class _Translations:
         self._by_match: dict[tuple[str, int, int, int, int], list[Translation]] = defaultdict(list)
         for translation in translations:
             packed = address_bytes(translation.match)
-            host_bits = len(packed) * 8 - prefix_length(translation.match)
+            host_bits = len(packed) * 8 - prefix_length(translation.match) if "/" in translation.match else 0
             block = int.from_bytes(packed, "big") >> host_bits
             self._by_match[translation.side, len(packed), host_bits, block, translation.port].append(translation)
         self._sizes = {key[2] for key in self._by_match}
