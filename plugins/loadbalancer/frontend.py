@@ -2,11 +2,11 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Iterable, Mapping
 from typing import NamedTuple
 
 from ovnloom.plugins.loadbalancer.model import SERVICES, Service
-from ovnloom.sdk import IPS, AddressLease, Invalid, RowKey, Subnet, View, older_first
+from ovnloom.sdk import IPS, AddressLease, Invalid, RowKey, Subnet, View, net, older_first
 from ovnloom.sdk.names import LOGICAL_ROUTER
 
 PROTOCOLS = ("tcp", "udp", "sctp")
@@ -36,6 +36,10 @@ class Frontend(NamedTuple):
     @property
     def backends(self) -> set[Backend]:
         return _backends(self.balancers)
+
+    def backend_subnets(self, view: View) -> Iterable[Subnet]:
+        addresses = sorted({backend.address for backend in self.backends})
+        return view.overlapping_subnets(self.vpc, [net.network(f"{text}/{128 if ':' in text else 32}") for text in addresses])
 
 
 def lease_of(service: Service, view: View) -> AddressLease | None:

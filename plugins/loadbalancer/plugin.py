@@ -30,6 +30,7 @@ from ovnloom.sdk import (
     key_of,
 )
 from ovnloom.sdk.names import ASSIGNED_IPS, EXTERNAL_SUBNET, LOAD_BALANCER_CLASS, LOAD_BALANCER_IPS
+from ovnloom.sdk.replies import return_paths
 
 
 class LoadBalancerPlugin(Plugin):
@@ -128,20 +129,15 @@ class LoadBalancerPlugin(Plugin):
             return
         yield from rows.attach_balancers(frontend)
         yield from rows.reply_policies(service, frontend)
+        yield from return_paths(frontend.backend_subnets(view), view, self.cluster)
         for message in self._limitations(service, frontend):
             view.warn(message, "ServedInPart")
 
     def _limitations(self, service: Service, frontend: Frontend) -> Iterator[str]:
         """Warnings about parts of the ``spec`` that do not work as the author may expect."""
-        spec, subnet = service.spec, frontend.subnet
+        subnet = frontend.subnet
         for family in set(service.families) - {block.version for block in subnet.blocks}:
             yield f"spec.ipFamilies: Subnet {subnet.metadata.name} has no IPv{family} addresses, so the load balancer has none either"
-        if spec.external_traffic_policy == "Local" and frontend.vpc == self.cluster.router and any(port.node_port for port in spec.ports):
-            yield (
-                f"spec.externalTrafficPolicy: Local works at {frontend.lease.text}, but external hosts get no reply at the NodePorts, "
-                f"because replies leave through Subnet {subnet.metadata.name}; set spec.allocateLoadBalancerNodePorts: false and remove "
-                "each nodePort"
-            )
 
     def _ingress(self, service: Service, view: View) -> list[Ingress]:
         """The value of ``status.loadBalancer.ingress``: the addresses that a router serves. Those of other implementations stay."""

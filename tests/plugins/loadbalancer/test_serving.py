@@ -115,7 +115,8 @@ def test_local_traffic_policies() -> None:
     cluster = connected(balanced(externalTrafficPolicy="Local", internalTrafficPolicy="Local"))
     assert on_router(cluster) == {f"{FIRST}:80": "10.16.0.2:8080"} and not cluster.failures
     cluster.apply(balanced(ports=[{"port": 80, "protocol": "TCP", "nodePort": 30080}]))
-    assert "no reply at the NodePorts" in told(cluster) and ingress(cluster) == [FIRST]
+    assert not told(cluster) and ingress(cluster) == [FIRST]
+    assert "ovn-cluster|31300|pkt.mark == 32" in cluster.rows("Logical_Router_Policy"), "replies at the NodePort go through the node"
 
 
 def test_endpoints_whose_answers_pass_no_router_are_left_out() -> None:
