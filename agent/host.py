@@ -7,7 +7,7 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Callable, Container, Iterable, Mapping, Set
-from contextlib import suppress
+from contextlib import closing, suppress
 from itertools import chain
 from typing import TypeVar
 
@@ -17,9 +17,23 @@ from ovnloom.agent import forwarding, kernel, netns, nft
 from ovnloom.agent.diff import Writes, excessive_mtu, kernel_writes, network_mtu, switch_writes, tunnel_writes
 from ovnloom.agent.notifications import Notifications
 from ovnloom.agent.ovs import Operation, Switch, SwitchError, next_cfg
+from ovnloom.agent.pod_network import conntrack
+from ovnloom.agent.pod_network.netlink import NETFILTER, Netlink
 from ovnloom.agent.traffic import netem_removals, traffic_writes
 from ovnloom.agent.uplink import vswitchd
-from ovnloom.core.desired.host import Address, Forwarded, HostState, Link, NftRule, NftSet, OvsPort, Route, Sysctl, TunnelAddress
+from ovnloom.core.desired.host import (
+    Address,
+    Forwarded,
+    HostState,
+    Link,
+    NftRule,
+    NftSet,
+    OvsPort,
+    Route,
+    Sysctl,
+    Translation,
+    TunnelAddress,
+)
 from ovnloom.core.kube import backoff
 from ovnloom.core.wait import Signal
 
@@ -61,6 +75,7 @@ class Host:
         self.tunnel_link = ""  # the device with the tunnels' address
         self.rulesets = 0  # counts changes of other firewalls
         self.kernel_writes = self.firewall_writes = 0
+        self._translations: frozenset[Translation] = frozenset()
         self._dirty = asyncio.Event()
         self._whole = True  # whether more than rates and mirrors may have changed
         self._passes_started = self._passes_finished = 0  # calls of converge
@@ -174,6 +189,7 @@ class Host:
         if self.mtu != former_mtu:  # the MTU of pods is known only after the kernel was read
             await self._apply_to_switch(values)
         await self._apply_firewall(values)
+        await self._forget_connections(values)
         package_prefixes = tuple(f"{key}: " for key in self._of_packages())
         refused = (*self._refused_by_switch, *self._refused, *self._refused_rules)
         self.package_errors += [reason for reason in refused if reason.startswith(package_prefixes)]
@@ -297,6 +313,18 @@ class Host:
         except OSError:
             self._firewall_dirty = True  # until the write has succeeded
             raise
+
+    async def _forget_connections(self, values: list[HostState]) -> None:
+        """Call it after the firewall is written: nftables sees only the first packet of a connection."""
+        wanted, before = frozenset(v for v in values if isinstance(v, Translation)), self._translations
+
+        def forget() -> None:
+            with closing(Netlink(NETFILTER)) as netfilter:
+                conntrack.forget(netfilter, wanted, before - wanted, wanted - before)
+
+        if wanted != before:
+            await netns.in_thread(forget)
+            self._translations = wanted
 
     async def _leave_out_refused(self, rules: list[NftSet | NftRule]) -> None:
         """Leaves out what nft refuses. Raises ``NftError`` if the node needs it."""

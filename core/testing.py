@@ -14,7 +14,7 @@ import warnings
 from collections import defaultdict
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from importlib.metadata import entry_points
-from typing import TYPE_CHECKING, Any, TypeVar
+from typing import TYPE_CHECKING, Any, TypeVar, cast
 
 import msgspec
 import yaml
@@ -43,7 +43,7 @@ from ovnloom.core.process.plugin_metrics import PluginMetrics
 from ovnloom.core.process.program import commands_of
 from ovnloom.core.process.workers import Worker, WorkerContext
 from ovnloom.core.renamed import parameters_also_named
-from ovnloom.core.view import View
+from ovnloom.core.view import OwnStructs, View
 
 if TYPE_CHECKING:
     from ovnloom.core.desired.host import HostState, Route
@@ -324,7 +324,8 @@ class FakeCluster(DryRun):
             if outcome.error:
                 raise outcome.error
             kinds += outcome.result or ()
-        return View({kind.resource: self.caches[kind.resource] for kind in kinds if kind.resource in self.caches})
+        caches = {kind.resource: self.caches[kind.resource] for kind in kinds if kind.resource in self.caches}
+        return cast("View", OwnStructs(View(caches), caches))
 
     def run_command(self, plugin: type[Plugin], *words: str) -> str:
         """As the function ``run_command``, but ``Client.load()`` in the command leads to this cluster.

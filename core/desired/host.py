@@ -10,7 +10,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field, replace
 from functools import cache, lru_cache
-from typing import Any, TypeAlias
+from typing import Any, Literal, TypeAlias
 
 import msgspec
 
@@ -145,6 +145,27 @@ class NftRule:
 
 
 @dataclass(frozen=True, slots=True)
+class Translation:
+    """Says that rules of the pod or node translate the *side* of connections from *match*, an address or block, to the address *to*:
+    ``Translation("destination", "192.0.2.7", "10.0.0.5", "tcp", 80, 8080)``. It translates nothing itself.
+
+    When it is no longer returned, the kernel forgets the connections that it translated. When it is new, the kernel forgets those that it
+    would have translated and that got no answer. An empty *to* or *protocol*, and a port of 0, stand for any.
+    """
+
+    side: Literal["source", "destination"]
+    match: str
+    to: str = ""
+    protocol: Literal["", "tcp", "udp", "sctp"] = ""
+    port: int = 0
+    to_port: int = 0
+
+    @property
+    def key(self) -> str:
+        return f"translation of {self.side} {self.match} {self.protocol} {self.port} to {self.to} {self.to_port}"
+
+
+@dataclass(frozen=True, slots=True)
 class Forwarded:
     """A device whose traffic the node forwards, even if another firewall on the node drops forwarded packets by default."""
 
@@ -155,9 +176,10 @@ class Forwarded:
         return f"forwarded {self.link}"
 
 
-# The base chains of our nftables table. kube-proxy masquerades between the first two.
+# The base chains of our nftables table. kube-proxy masquerades between ``early`` and ``postrouting``.
 CHAINS: Mapping[str, str] = {
     "prerouting": "type nat hook prerouting priority dstnat",
+    "output": "type nat hook output priority -100",  # dstnat, which older versions of nft know in prerouting only
     "early": "type nat hook postrouting priority srcnat - 10",
     "postrouting": "type nat hook postrouting priority srcnat + 10",
     "input": "type filter hook input priority filter",
@@ -291,6 +313,7 @@ HostState: TypeAlias = (
     | Sysctl
     | NftSet
     | NftRule
+    | Translation
     | Forwarded
     | OvsPort
     | OvsExternalId
@@ -337,6 +360,10 @@ def _checked(value: HostState) -> HostState:
             network(block)
         case TunnelAddress(text):
             address(text)
+        case Translation(_, block, to):
+            (network if "/" in block else address)(block)
+            if to:
+                address(to)
     return decoded
 
 

@@ -14,6 +14,7 @@ from typing import Any, Literal, TypeAlias
 import msgspec
 
 from ovnloom.core.desired.host import MAIN_TABLE, Address, Sysctl
+from ovnloom.core.desired.host import Translation as Translation
 from ovnloom.core.errors import shown
 from ovnloom.core.net import address, network
 
@@ -126,27 +127,6 @@ class NftElement:
     @property
     def key(self) -> str:
         return f"nft element {self.map} {' . '.join(map(str, self.match))}"
-
-
-@dataclass(frozen=True, slots=True)
-class Translation:
-    """Says that rules of the pod translate the *side* of connections from *match*, an address or block, to the address *to*:
-    ``Translation("destination", "192.0.2.7", "10.0.0.5", "tcp", 80, 8080)``. It translates nothing itself.
-
-    When it is no longer returned, the kernel forgets the connections that it translated. When it is new, the kernel forgets those that it
-    would have translated and that got no answer. An empty *to* or *protocol*, and a port of 0, stand for any.
-    """
-
-    side: Literal["source", "destination"]
-    match: str
-    to: str = ""
-    protocol: Literal["", "tcp", "udp", "sctp"] = ""
-    port: int = 0
-    to_port: int = 0
-
-    @property
-    def key(self) -> str:
-        return f"translation of {self.side} {self.match} {self.protocol} {self.port} to {self.to} {self.to_port}"
 
 
 @dataclass(frozen=True, slots=True)

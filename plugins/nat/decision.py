@@ -10,8 +10,16 @@ from collections.abc import Iterator
 from typing import NamedTuple
 
 from ovnloom.plugins.nat.rules import RULES, OvnSnatRule, R, RouterLBRule, Rule, kind_and_name, kind_of, last_applied
-from ovnloom.plugins.nat.targets import ExternalAddress, Target, check_connected, check_permitted, external_address_of, target_of
-from ovnloom.sdk import ClusterConfig, Invalid, Key, View, field_errors, key_of, net, older_first
+from ovnloom.plugins.nat.targets import (
+    ExternalAddress,
+    MissingDependency,
+    Target,
+    check_connected,
+    check_permitted,
+    external_address_of,
+    target_of,
+)
+from ovnloom.sdk import ClusterConfig, Invalid, Key, Kind, View, field_errors, key_of, net, older_first
 
 MAX_CLAIM_CHAIN = 3  # of a chain of rules, each waiting for a claim that the next one gives up
 
@@ -46,6 +54,8 @@ class Conflict(Invalid):
 
 def decide(rule: R, view: View, cluster: ClusterConfig) -> Decision:
     """Evaluates the ``spec`` of *rule*, or its last valid one if that fails."""
+    if is_switched_off(rule):
+        return Decision(None, MissingDependency("spec.ovnEip: is empty, so the rule is switched off; name an OvnEip", reason="NoOvnEip"))
     try:
         return Decision(_translate_and_check(rule, view, cluster))
     except Invalid as refusal:
@@ -56,6 +66,11 @@ def decide(rule: R, view: View, cluster: ClusterConfig) -> Decision:
             return Decision(_translate_and_check(previous, view, cluster), refusal)
         except Invalid:
             return Decision(None, refusal)
+
+
+def is_switched_off(rule: Rule) -> bool:
+    """A RouterLBRule without an OvnEip is withdrawn on purpose, so its last valid ``spec`` does not stay."""
+    return isinstance(rule, RouterLBRule) and not rule.eip
 
 
 def _translate_and_check(rule: Rule, view: View, cluster: ClusterConfig, depth: int = 0) -> Translation:
@@ -76,7 +91,8 @@ def _translate(rule: Rule, view: View, cluster: ClusterConfig) -> Translation:
     """What *rule* would do if there were no other rules. Raises ``Invalid``."""
     if errors := list(field_errors(kind_of(rule), rule)):
         raise Invalid("; ".join(errors))
-    external, target = external_address_of(rule, view, cluster), target_of(rule, view, cluster)
+    external = external_address_of(rule, view, cluster)
+    target = target_of(rule, external.subnet, view, cluster)
     check_permitted(target, external, view, cluster)
     check_connected(target, external, view)
     if isinstance(rule, RouterLBRule):
@@ -175,6 +191,19 @@ def _check_vpc(translation: Translation, view: View, cluster: ClusterConfig) -> 
         if other_translation.vpc == eip.status.vpc:
             conflict = f"OvnEip {eip.metadata.name} is for Vpc {other_translation.vpc}, because of {kind_and_name(other)}"
             raise Conflict(f"spec.ovnEip: {conflict}; name another one for Vpc {translation.vpc}", other)
+
+
+def with_same_target(translation: Translation, kind: Kind[Rule], view: View, cluster: ClusterConfig) -> Iterator[Translation]:
+    """The other rules of *kind* in the same Vpc that are in effect and may lead to the same Pods."""
+    rule, target = translation.rule, translation.target
+    addresses = [text for text in target.blocks if "/" not in text]
+    leases = [target.lease or view.holder(target.subnet.metadata.name, text) for text in addresses] if target.subnet else []
+    names = dict.fromkeys([*rule.targets, *addresses, *(lease.port for lease in leases if lease)])
+    others = {other.metadata.name: other for name in names for other in view.select(kind, "target", name)}
+    for other in others.values():
+        found = decide(other, view, cluster).translation if other.metadata.uid != rule.metadata.uid else None
+        if found and found.vpc == translation.vpc:
+            yield found
 
 
 def rules_of(eip: str, view: View) -> Iterator[Rule]:

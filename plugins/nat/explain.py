@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from ovnloom.plugins.nat.decision import Translation, decide, rules_of
+from ovnloom.plugins.nat.limits import limits_of
 from ovnloom.plugins.nat.model import OvnEip
 from ovnloom.plugins.nat.rules import RULES, OvnDnatRule, OvnSnatRule, RouterLBRule, kind_and_name, parse_block
 from ovnloom.sdk import AddressLease, ClusterConfig, Pod, View
@@ -22,6 +23,7 @@ def of_pod(pod: Pod, view: View, cluster: ClusterConfig) -> Iterator[str]:
             translation, error = decide(rule, view, cluster)
             if translation and translation.vpc == vpc and _applies_to(translation, pod, lease):
                 yield _describe(translation)
+                yield from (f"{kind_and_name(rule)}: {limit}" for limit in limits_of(translation, view, cluster))
             if error and getattr(rule.spec, "ip_name", "") == lease.port:  # type: ignore[attr-defined]  # subclasses have it
                 yield f"{kind_and_name(rule)} names it, but is not applied: {error}"
 
@@ -42,9 +44,7 @@ def _applies_to(translation: Translation, pod: Pod, lease: AddressLease) -> bool
     if isinstance(rule, RouterLBRule):
         if rule.spec.endpoints:
             return not set(rule.spec.endpoints).isdisjoint(lease.addresses)
-        pairs = (entry.partition(":") for entry in rule.spec.selector)
-        labels = {(key.strip(), value.strip()) for key, _, value in pairs}
-        return (rule.spec.namespace or "default") == pod.metadata.namespace and labels <= pod.metadata.labels.items()
+        return (rule.spec.namespace or "default") == pod.metadata.namespace and rule.labels.items() <= pod.metadata.labels.items()
     pod_blocks = [parse_block(address) for address in lease.addresses]
     return any(parse_block(internal_ip).overlaps(pod_block) for _, internal_ip in translation.pairs for pod_block in pod_blocks)
 
@@ -53,7 +53,8 @@ def _describe(translation: Translation) -> str:
     rule, external_ip = translation.rule, " and ".join(external_ip for external_ip, _ in translation.pairs)
     match rule:
         case OvnSnatRule():
-            return f"its outgoing traffic has the source {external_ip} ({kind_and_name(rule)})"
+            subnet = translation.external.subnet.metadata.name
+            return f"its outgoing traffic has the source {external_ip} ({kind_and_name(rule)}), if it leaves through Subnet {subnet}"
         case OvnDnatRule(spec=spec):
             port = f"{spec.internal_port}/{rule.protocol}"
             return f"external hosts reach its port {port} at {external_ip}, port {spec.external_port} ({kind_and_name(rule)})"

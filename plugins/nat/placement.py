@@ -2,24 +2,18 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterator
+from dataclasses import replace
 from typing import NamedTuple
 
-from ovnloom.plugins.nat.decision import Translation
+from ovnloom.plugins.nat.decision import Translation, with_same_target
 from ovnloom.plugins.nat.model import ROUTER_PORT
-from ovnloom.plugins.nat.rules import CENTRALIZED, DISTRIBUTED, OvnFip
-from ovnloom.sdk import NODES, PODS, Fields, Kind, Object, View
-from ovnloom.sdk.names import report_key
-
-
-class VlanSpec(Fields):
-    provider: str = ""
-    provider_interface_name: str = ""
-
-
-class Vlan(Object):
-    """The fields of a Vlan that this plugin reads."""
-
-    spec: VlanSpec = VlanSpec()
+from ovnloom.plugins.nat.rules import CENTRALIZED, DISTRIBUTED, OVN_DNAT_RULES, OvnFip, kind_and_name, labels_of
+from ovnloom.plugins.nat.switch_lb_rules import on_router
+from ovnloom.sdk import NODES, PODS, ClusterConfig, Kind, Object, Pod, View
+from ovnloom.sdk.names import ASSIGNED_IPS, LOGICAL_ROUTER
+from ovnloom.sdk.services import SERVICES
+from ovnloom.sdk.uplinks import provider_network, why_node_is_cut_off
 
 
 class GatewayConfigMap(Object):
@@ -28,9 +22,11 @@ class GatewayConfigMap(Object):
     data: dict[str, str] = {}
 
 
-VLANS: Kind[Vlan] = Kind("kubeovn.io", "v1", "vlans", "Vlan", Vlan, namespaced=False, optional=True)
 GATEWAY_CONFIG = "ovn-external-gw-config"
 CONFIG_MAPS: Kind[GatewayConfigMap] = Kind("", "v1", "configmaps", "ConfigMap", GatewayConfigMap)
+BALANCED_SERVICES = replace(
+    SERVICES, indexes={"on a router, in": lambda one: [one.metadata.namespace] if ASSIGNED_IPS in one.metadata.annotations else []}
+)
 
 
 class Placement(NamedTuple):
@@ -40,17 +36,17 @@ class Placement(NamedTuple):
     fallback_reason: str = ""
 
 
-def placement_of(rule: OvnFip, translation: Translation, view: View, namespace: str) -> Placement:
-    """*namespace* is ovnloom's own. The ConfigMap there sets the default for rules without ``spec.type``."""
-    config = view.get(CONFIG_MAPS, GATEWAY_CONFIG, namespace) if not rule.spec.type else None
+def placement_of(rule: OvnFip, translation: Translation, view: View, cluster: ClusterConfig) -> Placement:
+    """The ConfigMap in ovnloom's own Namespace sets the default for rules without ``spec.type``."""
+    config = view.get(CONFIG_MAPS, GATEWAY_CONFIG, cluster.namespace) if not rule.spec.type else None
     if (rule.spec.type or (config.data.get("type") if config else "") or CENTRALIZED) != DISTRIBUTED:
         return Placement()
-    if reason := _why_centralized(translation, view):
+    if reason := _why_centralized(translation, view, cluster):
         return Placement(fallback_reason=f"a gateway node has the address: {reason}")
     return Placement(translation.external.lease.mac)
 
 
-def _why_centralized(translation: Translation, view: View) -> str:
+def _why_centralized(translation: Translation, view: View, cluster: ClusterConfig) -> str:
     eip, lease = translation.external.eip, translation.target.lease
     if eip.type == ROUTER_PORT:
         return f"OvnEip {eip.metadata.name} belongs to a router's port"
@@ -59,8 +55,26 @@ def _why_centralized(translation: Translation, view: View) -> str:
     pod = view.get(PODS, lease.owner.name, lease.owner.namespace) if lease and lease.owner.resource == PODS.resource else None
     if pod is None or lease is None or not lease.in_ovn:
         return "the target is not a running Pod"
-    vlan, node = view.get(VLANS, translation.external.subnet.spec.vlan), view.get(NODES, pod.spec.node_name)
-    network = vlan.spec.provider or vlan.spec.provider_interface_name if vlan else ""
-    if node is None or node.metadata.labels.get(report_key(network, "ready")) != "true":
-        return f"node {pod.spec.node_name} is not in ProviderNetwork {network}"
+    network, node = provider_network(translation.external.subnet, view), view.get(NODES, pod.spec.node_name)
+    if reason := why_node_is_cut_off(node, network) if node else f"node {pod.spec.node_name} is not in ProviderNetwork {network}":
+        return reason
+    if other := min(_balancing(pod, translation, view, cluster), default=""):
+        return f"{other} leads to the same Pod, so its replies pass that node"
     return ""
+
+
+def _balancing(pod: Pod, translation: Translation, view: View, cluster: ClusterConfig) -> Iterator[str]:
+    """What puts *pod* behind a load balancer of the router.
+
+    OVN sends all packets from the port of a backend to the gateway node, where a distributed rule would not translate them.
+    """
+    yield from (kind_and_name(other.rule) for other in with_same_target(translation, OVN_DNAT_RULES, view, cluster))
+    labels, namespace = pod.metadata.labels.items(), pod.metadata.namespace
+    for place in (namespace, *translation.target.blocks):
+        for rule in on_router(place, view):
+            selects = place != namespace or labels_of(rule.spec.selector).items() <= labels
+            if selects and rule.metadata.annotations.get(LOGICAL_ROUTER) == translation.vpc:
+                yield from (f"{owner.kind} {owner.name}" for owner in rule.metadata.owner_references)
+    for service in view.select(BALANCED_SERVICES, "on a router, in", namespace):
+        if service.spec.selector and service.spec.selector.items() <= labels:
+            yield f"Service {namespace}/{service.metadata.name}"

@@ -5,24 +5,25 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import replace
 
-from ovnloom.plugins.nat import eips, explain, load_balancer, pods, rows, statuses
-from ovnloom.plugins.nat.decision import Conflict, decide, rules_of
-from ovnloom.plugins.nat.load_balancer import SWITCH_LB_RULES
+from ovnloom.plugins.nat import eips, explain, load_balancer, pods, policies, rows, statuses
+from ovnloom.plugins.nat.decision import Conflict, Translation, decide, is_switched_off, rules_of
+from ovnloom.plugins.nat.limits import limits_of, overriding_fips
 from ovnloom.plugins.nat.model import OVN_EIPS, OvnEip
-from ovnloom.plugins.nat.placement import CONFIG_MAPS, GATEWAY_CONFIG, VLANS, placement_of
+from ovnloom.plugins.nat.placement import BALANCED_SERVICES, CONFIG_MAPS, GATEWAY_CONFIG, placement_of
 from ovnloom.plugins.nat.pods import EIP, SNAT
+from ovnloom.plugins.nat.routing import GATEWAYS, ROUTING_VPCS
 from ovnloom.plugins.nat.rules import (
     RULES,
     OvnDnatRule,
     OvnFip,
     OvnSnatRule,
-    RouterLBRule,
     Rule,
     kind_and_name,
     kind_of,
     last_applied,
     spec_as_json,
 )
+from ovnloom.plugins.nat.switch_lb_rules import SWITCH_LB_RULES
 from ovnloom.plugins.nat.targets import VIPS, MissingDependency, used_before_deletion
 from ovnloom.sdk import (
     IPS,
@@ -34,11 +35,11 @@ from ovnloom.sdk import (
     Contribution,
     Finalizer,
     Kind,
+    Labels,
     NotYet,
     Object,
     Plugin,
     Pod,
-    Subnet,
     View,
     Vpc,
     Warn,
@@ -48,8 +49,10 @@ from ovnloom.sdk import (
     key_of,
     with_recorded_addresses,
 )
-from ovnloom.sdk.names import APPLIED_SPEC, in_ovn
-from ovnloom.sdk.routes import ROUTED_VPCS
+from ovnloom.sdk.names import ANNOTATION, APPLIED_SPEC
+from ovnloom.sdk.uplinks import VLANS
+
+EIP_V4_IP = ANNOTATION + "eip_v4_ip"  # a label of Kube-OVN, by which scripts select OvnEips and rules
 
 
 class NatPlugin(Plugin):
@@ -62,7 +65,8 @@ class NatPlugin(Plugin):
         config_maps = replace(
             CONFIG_MAPS, namespace=self.cluster.namespace, render_if=lambda config_map: config_map.metadata.name == GATEWAY_CONFIG
         )
-        return [ROUTED_VPCS, SUBNETS, OVN_EIPS, *RULES, config_maps, VLANS, VIPS, SWITCH_LB_RULES, NODES, PODS, IPS]
+        only_read = [replace(kind, render_if=lambda _: False) for kind in (BALANCED_SERVICES, *GATEWAYS)]
+        return [ROUTING_VPCS, SUBNETS, OVN_EIPS, *RULES, config_maps, VLANS, VIPS, SWITCH_LB_RULES, NODES, PODS, IPS, *only_read]
 
     @hookimpl
     def validate(self, obj: Object, view: View) -> Iterable[str]:
@@ -125,6 +129,7 @@ class NatPlugin(Plugin):
         if not eip.metadata.deletion_timestamp or any(self._blocks_deletion(rule, eip, view) for rule in rules_of(eip.metadata.name, view)):
             yield Finalizer(key_of(OVN_EIPS, eip))
         lease = eips.lease_of(eip, view, self.cluster)
+        yield Labels(key_of(OVN_EIPS, eip), {EIP_V4_IP: (lease.v4 or None) if lease else None})
         if lease is None or eips.is_router_address(eip, view, self.cluster):
             return
         yield ip_object(lease, pod=eip.metadata.name, namespace="", node="", pod_type="OvnEip")
@@ -134,31 +139,33 @@ class NatPlugin(Plugin):
     def _rule(self, rule: Rule, view: View) -> Iterator[Contribution]:
         view.get_referenced(OVN_EIPS, rule.eip, rule)  # waits if the cache of OvnEips is older than the rule
         translation, error = decide(rule, view, self.cluster)
-        if error and not isinstance(error, MissingDependency):
+        if error and not isinstance(error, MissingDependency) and not pods.awaits_eip(rule, view, self.cluster):
             view.warn(str(error), error.reason if error.reason != "Invalid" else kind_of(rule).invalid_reason)
         if isinstance(error, Conflict):
             view.warn(f"{kind_and_name(rule)} conflicts with this rule: {error}", error.reason, about=error.winner)
-        last_valid = rule if translation and not error else last_applied(rule)
+        key = key_of(kind_of(rule), rule)
+        last_valid = rule if (translation and not error) or is_switched_off(rule) else last_applied(rule)
         if last_valid:
-            yield Annotations(key_of(kind_of(rule), rule), {APPLIED_SPEC: spec_as_json(last_valid)})
-        if translation is None:
-            return
-        snat_priority = rows.BLOCK_EGRESS if any("/" in internal_ip for _, internal_ip in translation.pairs) else rows.POD_EGRESS
-        match translation.rule:
+            yield Annotations(key, {APPLIED_SPEC: spec_as_json(last_valid)})
+        yield Labels(key, {EIP_V4_IP: (translation.external.lease.v4 or None) if translation else None})
+        if translation:
+            limits_of(translation, view, self.cluster)  # so that the status is computed again when what this reads changes
+            yield from self._translating(translation, view)
+            yield from policies.contributions(translation, view, self.cluster)
+
+    def _translating(self, translation: Translation, view: View) -> Iterator[Contribution]:
+        balancers = load_balancer.balancers_of(translation)
+        for balancer in balancers:
+            yield from load_balancer.contributions(balancer, translation, view)
+        match translation.rule if not balancers else None:
             case OvnFip() as fip:
                 port = fip.spec.ip_name if translation.target.lease else ""
-                yield from rows.fip_rows(translation, port, placement_of(fip, translation, view, self.cluster.namespace).mac)
-                yield from rows.egress_policies(translation, view, self.cluster.router, rows.POD_EGRESS)
+                yield from rows.fip_rows(translation, port, placement_of(fip, translation, view, self.cluster).mac)
+                yield from rows.fip_for_pods(translation, view, self.cluster)
             case OvnSnatRule():
-                yield from rows.snat_rows(translation)
-                yield from rows.egress_policies(translation, view, self.cluster.router, snat_priority)
+                yield from rows.snat_rows(translation, overriding_fips(translation, view, self.cluster))
             case OvnDnatRule() as dnat:
-                has_balancers = any(self._has_load_balancers(subnet) for subnet in view.scan(SUBNETS, "vpc", translation.vpc))
-                yield from rows.dnat_rows(dnat, translation, also_on_switches=has_balancers)
-                reply_match = f"{dnat.protocol}.src == {int(dnat.spec.internal_port)}"
-                yield from rows.egress_policies(translation, view, self.cluster.router, rows.REPLIES, reply_match)
-            case RouterLBRule() as lb_rule:
-                yield from load_balancer.contributions(lb_rule, translation, view, self.cluster)
+                yield from rows.dnat_rows(dnat, translation, view, self.cluster)
 
     def _blocks_deletion(self, rule: Rule, eip: OvnEip, view: View) -> bool:
         """Whether *rule* keeps *eip* from being deleted. A rule whose change was refused may still use its previous OvnEip."""
@@ -166,7 +173,3 @@ class NatPlugin(Plugin):
             return used_before_deletion(rule, eip)
         translation = decide(rule, view, self.cluster).translation
         return translation is not None and translation.external.eip.metadata.name == eip.metadata.name
-
-    def _has_load_balancers(self, subnet: Subnet) -> bool:
-        """Whether Services are load-balanced on its switch. Only a Vpc with such a Subnet has a ``Load_Balancer_Group``."""
-        return subnet.metadata.name != self.cluster.node_switch and in_ovn(subnet.spec.provider) and subnet.spec.enable_lb is not False

@@ -9,6 +9,7 @@ from collections.abc import Iterator, Mapping
 from typing import Any
 
 from ovnloom.plugins.nat.decision import decide
+from ovnloom.plugins.nat.eips import lease_of
 from ovnloom.plugins.nat.model import NAT, OVN_EIPS
 from ovnloom.plugins.nat.placement import GATEWAY_CONFIG
 from ovnloom.plugins.nat.rules import OVN_FIPS, OVN_SNAT_RULES, OvnFip, Rule
@@ -26,6 +27,7 @@ from ovnloom.sdk import (
     Pod,
     Subnet,
     View,
+    key_of,
     net,
     shown,
     tenants,
@@ -62,7 +64,7 @@ def contributions(pod: Pod, view: View, cluster: ClusterConfig) -> Iterator[Mana
             eip_name, eip = _eip_for_address(address, pod.metadata.namespace, lease, view, cluster)
             # An address has one OvnFip, however many Pods ask for it: the others wait without a rule.
             name = _name_for(address) if kind is OVN_FIPS else truncate_with_hash(f"pod-{lease.port}", LONGEST_NAME)
-            if (rule := view.get(kind, name)) and not _is_generated(rule):
+            if (rule := view.get(kind, name)) and not is_generated(rule):
                 raise Invalid(f"{kind.kind} {name} exists and was not created for a Pod; delete it")
         except Invalid as invalid:
             view.warn(f"annotation {annotation}: {invalid}", invalid.reason)
@@ -74,14 +76,22 @@ def contributions(pod: Pod, view: View, cluster: ClusterConfig) -> Iterator[Mana
             view.warn(f"annotation {annotation}: {address} is in use by {rule.spec.ip_name}; {fix}", "Conflict")
             continue
         yield _managed(kind, name, {OWNER_UID: pod.metadata.uid}, {"ovnEip": eip_name, "ipName": lease.port})
-        if rule and rule.eip == eip_name and (error := decide(rule, view, cluster).error):
+        if rule and rule.eip == eip_name and not awaits_eip(rule, view, cluster) and (error := decide(rule, view, cluster).error):
             view.warn(f"annotation {annotation}: {error}", error.reason)
+
+
+def awaits_eip(rule: Rule, view: View, cluster: ClusterConfig) -> bool:
+    """Whether *rule* was generated together with an OvnEip that is not there yet, or has no address yet. That is worth no Event."""
+    if not is_generated(rule):
+        return False
+    eip = view.get(OVN_EIPS, rule.eip)
+    return eip is None or (lease_of(eip, view, cluster) is None and not any(view.errors_of(key_of(OVN_EIPS, eip))))
 
 
 def retained_eip(rule: Rule, view: View, cluster: ClusterConfig) -> Iterator[ManagedObject]:
     """The generated OvnEip of a generated *rule* stays as long as the rule does, even if its Pod cannot be rendered after a restart."""
-    eip = view.get(OVN_EIPS, rule.eip) if _is_generated(rule) else None
-    if eip and _is_generated(eip) and eip.addresses:
+    eip = view.get(OVN_EIPS, rule.eip) if is_generated(rule) else None
+    if eip and is_generated(eip) and eip.addresses:
         namespaces = eip.metadata.annotations.get(ALLOWED_NAMESPACES, "")
         yield _generated_eip(eip.metadata.name, eip.addresses[0], eip.spec.external_subnet, namespaces, view, cluster)
 
@@ -105,7 +115,7 @@ def _eip_for_address(
     if strict and namespace not in map(str.strip, namespaces.split(",")):
         fix = f"its owner can add {namespace} to its annotation {ALLOWED_NAMESPACES}"
         raise Invalid(f"{address} belongs to OvnEip {name}, which is for other Namespaces; {fix}", reason=tenants.NOT_ALLOWED)
-    if existing and not _is_generated(existing):
+    if existing and not is_generated(existing):
         return name, None
     if existing is None and (reserved_as := view.reserved_as(subnet_name, address, namespace)):
         raise Invalid(f"{address} is {reserved_as}; choose another address", reason="AddressConflict")
@@ -148,7 +158,7 @@ def _name_for(address: str) -> str:
     return f"pods-{address.replace(':', '-').strip('-')}"
 
 
-def _is_generated(obj: Object) -> bool:
+def is_generated(obj: Object) -> bool:
     """Whether it was created for the annotation of a Pod."""
     return OWNER_UID in obj.metadata.annotations
 

@@ -1,27 +1,18 @@
-"""A rule that is in effect -> its rows on the router of its Vpc."""
+"""A rule that is in effect -> its rows on the router and the switches of its Vpc."""
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator
+from collections.abc import Container, Iterator
 
 from ovnloom.plugins.nat.decision import Translation
 from ovnloom.plugins.nat.rules import OvnDnatRule
-from ovnloom.sdk import SUBNETS, Contribution, Row, RowKey, SetElement, Value, View, net, reserve_priority
-from ovnloom.sdk.names import HAIRPIN_IPS
-from ovnloom.sdk.routes import static_routes
+from ovnloom.sdk import SUBNETS, ClusterConfig, Contribution, Row, RowKey, SetElement, Subnet, Value, View
+from ovnloom.sdk.names import HAIRPIN_IPS, in_ovn
+from ovnloom.sdk.routes import untracked_at_localnet
 
-POLICY_TABLE = "Logical_Router_Policy"
-TO_EXTERNAL_SUBNET = reserve_priority("Logical_Router_Policy", 29270, "from pods with an external address to hosts in its Subnet")
-REPLIES = reserve_priority("Logical_Router_Policy", 29260, "replies from a forwarded port to external hosts")
-POD_EGRESS = reserve_priority("Logical_Router_Policy", 29250, "the way out of one pod")  # the plugin gateway has the same
-BLOCK_EGRESS = reserve_priority("Logical_Router_Policy", 29050, "egress of a block with an external address")
-PAST_NAT_GATEWAYS = reserve_priority("Logical_Router_Policy", 2, "from pods with an external address to hosts in its Subnet, in other Vpcs")
-# For each of the three ways out, the priority at which it is repeated for hosts on VLANs with ``u2oInterconnection``.
-TO_VLAN_HOSTS = {
-    REPLIES: reserve_priority("Logical_Router_Policy", 29413, "to hosts on a VLAN, replies from a forwarded port"),
-    POD_EGRESS: reserve_priority("Logical_Router_Policy", 29412, "to hosts on a VLAN, from a pod with its own way out"),
-    BLOCK_EGRESS: reserve_priority("Logical_Router_Policy", 29411, "to hosts on a VLAN, from a block with an external address"),
-}
+# Without it, connections keep going to a former target, whose replies the router no longer translates.
+FLUSH = {"ct_flush": "true"}
+_OPTIONS = {"hairpin_snat_ip": " ".join(HAIRPIN_IPS.values()), **FLUSH}
 
 
 def fip_rows(translation: Translation, port: str, mac: str) -> Iterator[Row]:
@@ -31,77 +22,58 @@ def fip_rows(translation: Translation, port: str, mac: str) -> Iterator[Row]:
         columns |= {"logical_port": port} if port else {}
         columns |= {"external_mac": mac} if mac else {}
         yield _nat(translation.vpc, {**columns, "options": {"stateless": "true" if mac else "false"}})
+    if mac:
+        yield from untracked_at_localnet(translation.external.subnet, mac)
 
 
-def snat_rows(translation: Translation) -> Iterator[Row]:
+def snat_rows(translation: Translation, with_fip: Container[str]) -> Iterator[Row]:
+    """*with_fip*: addresses that have an OvnFip in the same external Subnet. OVN would not know which of the two rows to apply."""
     for external_ip, internal_ip in translation.pairs:
-        yield _nat(translation.vpc, {"type": "snat", "external_ip": external_ip, "logical_ip": internal_ip})
+        if internal_ip not in with_fip:
+            yield _nat(translation.vpc, {"type": "snat", "external_ip": external_ip, "logical_ip": internal_ip})
 
 
-def dnat_rows(rule: OvnDnatRule, translation: Translation, *, also_on_switches: bool) -> Iterator[Contribution]:
-    """*also_on_switches*: the switches of the Vpc get the load balancer too, because the router translates only external traffic."""
-    key = RowKey("Load_Balancer", rule.metadata.name)
+def dnat_rows(rule: OvnDnatRule, translation: Translation, view: View, cluster: ClusterConfig) -> Iterator[Contribution]:
+    """The switches of the Vpc get the load balancer too, because the router translates only external traffic."""
     vips = {
         f"{_bracketed(external_ip)}:{int(rule.spec.external_port)}": f"{_bracketed(internal_ip)}:{int(rule.spec.internal_port)}"
         for external_ip, internal_ip in translation.pairs
     }
-    options = {"hairpin_snat_ip": " ".join(HAIRPIN_IPS.values())}
-    if rule.protocol == "udp":  # otherwise existing UDP flows keep going to the previous target
-        options["ct_flush"] = "true"
-    yield Row(key.table, {"name": key.key, "protocol": rule.protocol, "vips": vips, "options": options})
-    yield SetElement(RowKey("Logical_Router", translation.vpc), "load_balancer", key)
-    if also_on_switches:
-        yield SetElement(RowKey("Load_Balancer_Group", f"cluster-{translation.vpc}"), "load_balancer", key)
+    balancer = Row("Load_Balancer", {"name": rule.metadata.name, "protocol": rule.protocol, "vips": vips, "options": _OPTIONS})
+    yield balancer
+    yield SetElement(RowKey("Logical_Router", translation.vpc), "load_balancer", balancer.key)
+    if translation.vpc == cluster.router:
+        yield from _on_routed_switches(balancer.key, view, cluster)
+    elif any(_has_load_balancers(subnet, cluster) for subnet in view.scan(SUBNETS, "vpc", translation.vpc)):  # else there is no group
+        yield SetElement(RowKey("Load_Balancer_Group", f"cluster-{translation.vpc}"), "load_balancer", balancer.key)
 
 
-def egress_policies(
-    translation: Translation, view: View, default_vpc: str, priority: int, reply_match: str = "", sources: Iterable[tuple[int, str]] = ()
-) -> Iterator[Row]:
-    """Sends the traffic of a rule out through the external port. The default Vpc needs this: its Pods leave through nodes.
+def fip_for_pods(translation: Translation, view: View, cluster: ClusterConfig) -> Iterator[Contribution]:
+    """In the default Vpc, a Pod's own switch translates the address of an OvnFip.
 
-    In another Vpc the routes decide. If one may lead to a NAT gateway, hosts in the external Subnet are still reached directly.
-
-    *reply_match* limits it to some packets, such as ``tcp.src == 80``. *sources*, each with its family, replace the rule's internal
-    addresses.
+    On the way out the client would get the address of its node. That gets no reply, and passes the policies of the node's Pods.
     """
-    subnet = translation.external.subnet
-    in_default_vpc = translation.vpc == default_vpc
-    if not needs_policies(translation, view, default_vpc):
-        return
-    gateways = {(6 if ":" in gateway else 4): gateway for gateway in subnet.spec.gateway.split(",") if gateway}
-    for family, source in sources or ((6 if ":" in source else 4, source) for _, source in translation.pairs):
-        match = " && ".join(filter(None, (f"ip{family}.src == {source}", reply_match)))
-        for external_block in subnet.blocks:
-            if external_block.version == family:
-                to_subnet = f"{match} && ip{family}.dst == {external_block}"
-                allowed = TO_EXTERNAL_SUBNET if in_default_vpc else PAST_NAT_GATEWAYS
-                yield _policy(translation, {"priority": allowed, "match": to_subnet, "action": "allow"}, reply_match)
-        if in_default_vpc and (gateway := gateways.get(family)):
-            reroute: dict[str, Value] = {"action": "reroute", "nexthops": frozenset([gateway])}
-            yield _policy(translation, {"priority": priority, "match": match, **reroute}, reply_match)
-            if blocks := ", ".join(str(block) for block in view.interconnected_blocks(translation.vpc) if block.version == family):
-                to_hosts = f"{match} && ip{family}.dst == {{{blocks}}}"
-                yield _policy(translation, {"priority": TO_VLAN_HOSTS[priority], "match": to_hosts, **reroute}, reply_match)
+    if translation.vpc == cluster.router:
+        name = f"ovn-fip:{translation.rule.metadata.name}"
+        balancer = Row("Load_Balancer", {"name": name, "vips": dict(translation.pairs), "options": _OPTIONS})
+        yield balancer
+        yield from _on_routed_switches(balancer.key, view, cluster)
 
 
-def needs_policies(translation: Translation, view: View, default_vpc: str) -> bool:
-    """Whether the rule is in the default Vpc, or in one with a static route whose next hop is in one of its own Subnets."""
-    if translation.vpc == default_vpc:
-        return True
-    next_hops = (net.address(route.next_hop_ip) for route in static_routes(translation.vpc, view) if net.is_address(route.next_hop_ip))
-    return any(
-        block.contains(next_hop)
-        for next_hop in next_hops
-        if not any(external.contains(next_hop) for external in translation.external.subnet.blocks)  # the usual case reads no Subnets
-        for subnet in view.select(SUBNETS, "vpc", translation.vpc)
-        for block in subnet.applied_blocks
-    )
+def _on_routed_switches(balancer: RowKey, view: View, cluster: ClusterConfig) -> Iterator[Contribution]:
+    """Leaves out VLANs on which the router has no port. Their Pods are external hosts to it, and have no way to the internal address."""
+    group = Row("Load_Balancer_Group", {"name": f"nat-{cluster.router}"})
+    yield group
+    yield SetElement(group.key, "load_balancer", balancer)
+    for found in view.select(SUBNETS, "vpc", cluster.router):
+        subnet = view.applied_subnet(found.metadata.name)
+        if subnet and subnet.on_router and _has_load_balancers(subnet, cluster):
+            yield SetElement(RowKey("Logical_Switch", subnet.metadata.name), "load_balancer_group", group.key)
 
 
-def _policy(translation: Translation, columns: dict[str, Value], reply_match: str) -> Row:
-    subnet = translation.target.subnet
-    columns["external_ids"] = {"subnet": subnet.metadata.name} if subnet and not reply_match else {}
-    return Row(POLICY_TABLE, columns, RowKey("Logical_Router", translation.vpc).column("policies"))
+def _has_load_balancers(subnet: Subnet, cluster: ClusterConfig) -> bool:
+    """Whether Services are load-balanced on its switch."""
+    return subnet.metadata.name != cluster.node_switch and in_ovn(subnet.spec.provider) and subnet.spec.enable_lb is not False
 
 
 def _nat(router: str, columns: dict[str, Value]) -> Row:

@@ -2,9 +2,9 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection
+from collections.abc import Collection, Iterable
 from contextlib import suppress
-from typing import Annotated, TypeVar
+from typing import Annotated, Final, TypeVar
 
 import msgspec
 from msgspec.structs import replace
@@ -14,7 +14,7 @@ from ovnloom.sdk.names import APPLIED_SPEC
 
 DISTRIBUTED, CENTRALIZED = "distributed", "centralized"
 VIP = "vip"
-PROTOCOLS = ("tcp", "udp", "sctp")
+PROTOCOLS: Final = ("tcp", "udp", "sctp")
 
 
 def _check_protocol(text: str) -> None:
@@ -88,7 +88,7 @@ class BalancedPort(Fields):
 
 class RouterLBRuleSpec(Fields):
     vpc: Annotated[str, Field("The Vpc of the backends.", required="name the Vpc of the backends", stored_anyway=True)] = ""
-    ovn_eip: Annotated[str, Field("The OvnEip with the external address.", required="name an OvnEip", stored_anyway=True)] = ""
+    ovn_eip: Annotated[str, Field("The OvnEip with the external address. Without one the rule is switched off.")] = ""
     namespace: Annotated[str, Field("Where the selected Pods are. Empty means default.")] = ""
     selector: Annotated[tuple[str, ...], Field('Labels of the backend Pods, each as "key:value".', max_entries=100)] = ()
     endpoints: Annotated[
@@ -149,6 +149,11 @@ class Rule(Object):
         """What the rule needs exclusively, in the words of messages: an external address, a port of one, or a source of SNAT."""
         return ()
 
+    @property
+    def targets(self) -> Collection[str]:
+        """Where external hosts are sent, as ``spec`` says it: the name of an IP object or Vip, addresses, or a selector."""
+        return ()
+
 
 class OvnFip(Rule):
     """One-to-one NAT: the external address leads to one Pod, and is the source of that Pod's outgoing traffic."""
@@ -158,6 +163,10 @@ class OvnFip(Rule):
     @property
     def claims(self) -> Collection[str]:
         return [f"address of {self.eip}"]
+
+    @property
+    def targets(self) -> Collection[str]:
+        return _targets(self.spec)
 
 
 class OvnSnatRule(Rule):
@@ -193,9 +202,16 @@ class OvnDnatRule(Rule):
     def protocol(self) -> str:
         return self.spec.protocol.lower() or "tcp"
 
+    def forwards_to(self, port: BalancedPort) -> bool:
+        return (port.protocol.lower(), port.port) == (self.protocol, int(self.spec.internal_port))
+
     @property
     def claims(self) -> Collection[str]:
         return [f"port {self.spec.external_port.lstrip('0')}/{self.protocol} of {self.eip}"]
+
+    @property
+    def targets(self) -> Collection[str]:
+        return _targets(self.spec)
 
 
 class RouterLBRule(Rule):
@@ -211,6 +227,25 @@ class RouterLBRule(Rule):
     @property
     def claims(self) -> Collection[str]:
         return [f"port {port.port}/{port.protocol.lower()} of {self.eip}" for port in self.spec.ports]
+
+    @property
+    def targets(self) -> Collection[str]:
+        spec = self.spec
+        return [" ".join(sorted(spec.endpoints) or (spec.vpc, spec.namespace or "default", *sorted(self.labels.values())))]
+
+    @property
+    def labels(self) -> dict[str, str]:
+        """Those of the Pods that it selects."""
+        return labels_of(self.spec.selector)
+
+
+def labels_of(selector: Iterable[str]) -> dict[str, str]:
+    pairs = (entry.partition(":") for entry in selector)
+    return {key.strip(): value.strip() for key, _, value in pairs}
+
+
+def _targets(spec: OvnFipSpec | OvnDnatRuleSpec) -> list[str]:
+    return [spec.ip_name] if spec.ip_name else [str(net.address(text)) for text in (spec.v4_ip, spec.v6_ip) if net.is_address(text)]
 
 
 R = TypeVar("R", bound=Rule)
@@ -240,6 +275,7 @@ def _versions(rule: R) -> list[R]:
 INDEXES = {
     "eip": lambda rule: {version.eip for version in _versions(rule)},
     "claim": lambda rule: {claim for version in _versions(rule) for claim in version.claims},
+    "target": lambda rule: {target for version in _versions(rule) for target in version.targets},
 }
 
 

@@ -6,6 +6,7 @@ from collections.abc import Mapping
 
 from ovnloom.plugins.nat.decision import decide, rules_of
 from ovnloom.plugins.nat.eips import lease_of, subnet_of
+from ovnloom.plugins.nat.limits import limits_of
 from ovnloom.plugins.nat.model import OVN_EIPS, OvnEip
 from ovnloom.plugins.nat.placement import Placement, placement_of
 from ovnloom.plugins.nat.rules import RULES, OvnDnatRule, OvnFip, OvnSnatRule, RouterLBRule, Rule, kind_and_name, kind_of
@@ -64,6 +65,8 @@ def of_rule(rule: Rule, view: View, cluster: ClusterConfig) -> Mapping[str, obje
         message = (
             f"{message}. Until then the previous rule stays in effect, {'for' if isinstance(rule, RouterLBRule) else 'between'} {addresses}"
         )
+    if translation and not error:
+        message = ". ".join(limits_of(translation, view, cluster))
     reason = error.reason if error and error.reason != "Invalid" else kind.invalid_reason if error else kind.ready_reason
     if isinstance(rule, RouterLBRule):
         balancer = translation.rule if translation else None
@@ -80,8 +83,8 @@ def of_rule(rule: Rule, view: View, cluster: ClusterConfig) -> Mapping[str, obje
         status[f"v{family}Eip"], status[f"v{family}{suffix}"] = pairs.get(family, ("", ""))
     match translation.rule if translation else rule:
         case OvnFip() as fip:
-            placement = placement_of(fip, translation, view, cluster.namespace) if translation else Placement()
-            status["macAddress"], message = placement.mac, message or placement.fallback_reason
+            placement = placement_of(fip, translation, view, cluster) if translation else Placement()
+            status["macAddress"], message = placement.mac, ". ".join(filter(None, (message, "" if error else placement.fallback_reason)))
         case OvnDnatRule(spec=spec) as dnat:
             ports = {"protocol": dnat.protocol, "internalPort": spec.internal_port, "externalPort": spec.external_port}
             status |= {"ipName": spec.ip_name, **ports} if translation else dict.fromkeys(("ipName", *ports), "")

@@ -7,11 +7,13 @@ from typing import NamedTuple
 
 from ovnloom.plugins.nat.eips import lease_of
 from ovnloom.plugins.nat.model import OVN_EIPS, SWITCH_PORT, OvnEip
+from ovnloom.plugins.nat.routing import routing_of
 from ovnloom.plugins.nat.rules import VIP, OvnDnatRule, OvnFip, OvnSnatRule, RouterLBRule, Rule, last_applied, parse_block
+from ovnloom.plugins.nat.switch_lb_rules import SwitchLbRule, serving
 from ovnloom.sdk import IPS, SUBNETS, AddressLease, ClusterConfig, Fields, Invalid, Kind, NotYet, Object, Subnet, View, net, shown, tenants
 from ovnloom.sdk.names import pod_port, port_without_pod
 
-VM_VIP_TYPE = "kube_host_vm_vip"
+VM_VIP_TYPE, BALANCED_VIP_TYPE = "kube_host_vm_vip", "switch_lb_vip"
 
 
 class VipSpec(Fields):
@@ -44,7 +46,7 @@ class Target(NamedTuple):
     """The internal side of a rule: addresses or *blocks* in *vpc*.
 
     *lease* is set if they are those of one Pod or Vip, and *subnet* if they are all in one Subnet. *namespaces* are those of the backends
-    of a RouterLBRule.
+    of a RouterLBRule. *switch_rules* are set if the target is their Vip.
     """
 
     vpc: str
@@ -52,6 +54,7 @@ class Target(NamedTuple):
     lease: AddressLease | None = None
     subnet: Subnet | None = None
     namespaces: tuple[str, ...] = ()
+    switch_rules: tuple[SwitchLbRule, ...] = ()
 
 
 def external_address_of(rule: Rule, view: View, cluster: ClusterConfig) -> ExternalAddress:
@@ -78,11 +81,11 @@ def used_before_deletion(rule: Rule, eip: OvnEip) -> bool:
     return (previous is not None and previous.eip == eip.metadata.name) or (rule.eip == eip.metadata.name and created < deleted)
 
 
-def target_of(rule: Rule, view: View, cluster: ClusterConfig) -> Target:
+def target_of(rule: Rule, external: Subnet, view: View, cluster: ClusterConfig) -> Target:
     """The Pod, Vip, Subnet, addresses or backends that *rule* applies to."""
     match rule:
         case OvnSnatRule(spec=spec) if spec.v4_ip_cidr or spec.v6_ip_cidr:
-            return _address_target(spec.vpc, rule.blocks, "spec.v4IpCidr, spec.v6IpCidr", view)
+            return _address_target(spec.vpc, rule.blocks, "spec.v4IpCidr, spec.v6IpCidr", external, view, cluster)
         case OvnSnatRule(spec=spec) if spec.vpc_subnet:
             return _subnet_target(spec.vpc_subnet, spec.vpc, view, cluster)
         case OvnSnatRule(spec=spec):
@@ -101,12 +104,27 @@ def target_of(rule: Rule, view: View, cluster: ClusterConfig) -> Target:
             if not spec.ip_name and not addresses:
                 raise Invalid("spec: has no target; name a Pod as POD.NAMESPACE in ipName, or an address in v4Ip")
             if not spec.ip_name:
-                return _address_target(spec.vpc, addresses, "spec.v4Ip, spec.v6Ip", view)
+                return _with_switch_rules(_address_target(spec.vpc, addresses, "spec.v4Ip, spec.v6Ip", external, view, cluster), rule, view)
             target = _port_target(spec.ip_name, spec.ip_type, spec.vpc, view, cluster)
             if not set(addresses) <= set(target.blocks):
                 raise Invalid(f"spec.v4Ip, spec.v6Ip: {spec.ip_name} has {' and '.join(target.blocks)}; leave these fields out")
-            return target
+            return _with_switch_rules(target, rule, view)
     raise TypeError(rule)
+
+
+def _with_switch_rules(target: Target, rule: OvnFip | OvnDnatRule, view: View) -> Target:
+    """If *target* is a Vip for SwitchLBRules, no port has its addresses, and their backends take its place."""
+    lease = target.lease or (view.holder(target.subnet.metadata.name, target.blocks[0]) if target.subnet else None)
+    vip = view.get(VIPS, lease.owner.name) if lease and lease.owner.resource == VIPS.resource else None
+    if vip is None or vip.spec.type != BALANCED_VIP_TYPE:
+        return target
+    found, what = tuple(serving(target.blocks, target.vpc, view)), f"Vip {vip.metadata.name}"
+    if isinstance(rule, OvnDnatRule):
+        found = tuple(one for one in found if any(map(rule.forwards_to, one.spec.ports)))[:1]
+        what = f"port {rule.spec.internal_port}/{rule.protocol} of {what}"
+    if not found:
+        raise MissingDependency(f"spec: no SwitchLBRule serves {what}; the rule works when one does")
+    return target._replace(switch_rules=found)
 
 
 def _port_target(name: str, ip_type: str, vpc: str, view: View, cluster: ClusterConfig) -> Target:
@@ -142,8 +160,8 @@ def _subnet_target(name: str, vpc: str, view: View, cluster: ClusterConfig) -> T
     return Target(actual_vpc, tuple(map(str, subnet.blocks)), subnet=subnet)
 
 
-def _address_target(vpc: str, blocks: Sequence[str], fields: str, view: View) -> Target:
-    """Addresses or blocks that the rule lists. Each must overlap a Subnet of the Vpc."""
+def _address_target(vpc: str, blocks: Sequence[str], fields: str, external: Subnet, view: View, cluster: ClusterConfig) -> Target:
+    """Addresses or blocks that the rule lists. Each must overlap a Subnet of the Vpc, or a network behind one of its Pods or peers."""
     if not vpc:
         raise Invalid(f"spec.vpc: is missing; name the Vpc of {' and '.join(blocks)}")
     matched: list[Subnet] = []
@@ -152,7 +170,12 @@ def _address_target(vpc: str, blocks: Sequence[str], fields: str, view: View) ->
         if not overlapping and not _has_subnet(vpc, view):
             raise Invalid(NotYet(f"spec.vpc: there is no Vpc {shown(vpc)} with a Subnet; name the Vpc of {' and '.join(blocks)}"))
         if not overlapping:
-            raise Invalid(NotYet(f"{fields}: no Subnet of Vpc {vpc} has {text}; use an address in one of its Subnets"))
+            inward, wanted = routing_of(vpc, external, None, view, cluster).inward, parse_block(text)
+            routes = [route for route in inward if not route.by_source and route.block.overlaps(wanted)]
+            if not routes:
+                fix = "use an address in one of its Subnets, or add a static route to it"
+                raise Invalid(NotYet(f"{fields}: no Subnet of Vpc {vpc} has {text}; {fix}"))
+            overlapping = _subnets_with(str(max(routes, key=lambda route: route.block.prefix).next_hop), vpc, view)
         matched += overlapping
     return Target(vpc, tuple(blocks), subnet=matched[0] if len({subnet.metadata.name for subnet in matched}) == 1 else None)
 

@@ -1898,7 +1898,7 @@ spec:
                 description: The Vpc of the backends.
                 type: string
               ovnEip:
-                description: The OvnEip with the external address.
+                description: The OvnEip with the external address. Without one the rule is switched off.
                 type: string
               namespace:
                 description: Where the selected Pods are. Empty means default.

@@ -338,6 +338,14 @@ rules:
   - watch
   - patch
 - apiGroups:
+  - ''
+  resources:
+  - services
+  verbs:
+  - get
+  - list
+  - watch
+- apiGroups:
   - kubeovn.io
   resources:
   - switch-lb-rules
@@ -386,6 +394,46 @@ roleRef:
 subjects:
 - kind: ServiceAccount
   name: ovn
+  namespace: '{{ .Values.namespace }}'
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRole
+metadata:
+  name: system:kube-ovn-cni:nat
+rules:
+- apiGroups:
+  - kubeovn.io
+  resources:
+  - subnets
+  verbs:
+  - list
+  - watch
+- apiGroups:
+  - kubeovn.io
+  resources:
+  - ovn-fips
+  verbs:
+  - list
+  - watch
+- apiGroups:
+  - kubeovn.io
+  resources:
+  - ovn-dnat-rules
+  verbs:
+  - list
+  - watch
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRoleBinding
+metadata:
+  name: system:kube-ovn-cni:nat
+roleRef:
+  apiGroup: rbac.authorization.k8s.io
+  kind: ClusterRole
+  name: system:kube-ovn-cni:nat
+subjects:
+- kind: ServiceAccount
+  name: kube-ovn-cni
   namespace: '{{ .Values.namespace }}'
 ---
 apiVersion: rbac.authorization.k8s.io/v1

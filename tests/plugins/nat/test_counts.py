@@ -24,6 +24,7 @@ def served() -> tuple[FakeCluster, int]:
     """A cluster with so many OvnEips, an OvnFip for each, and the number of transactions for them."""
     cluster, transactions = outside(subnet("external", "10.5.200.0/21", gateway="10.5.200.1", namespaces=[]), *NAT), 0
     cluster.apply(*(pod(f"p{number}", "shop") for number in range(200)))
+    cluster.apply(manifest("Vpc", "blue", staticRoutes=[{"cidr": "0.0.0.0/0", "nextHopIP": "10.5.200.1"}]))
     commit = cluster.commit
 
     def counted(units: Sequence[Unit]) -> list[UnitResult]:
@@ -48,7 +49,7 @@ def test_many_addresses_are_served_in_few_transactions() -> None:
     assert [{op.table for op in unit.ops} for unit in cluster.units] == [{"NAT", "Logical_Router"}], "a rule writes its own row only"
     assert status(cluster, "f7")["ready"]
     for rule, tables in (
-        (snat(ovnEip="e1", ipName="p1.shop"), {"NAT", "Logical_Router"}),
+        (snat(ovnEip="e1", vpcSubnet="blue-1"), {"NAT", "Logical_Router"}),
         (dnat(ovnEip="e2", ipName="p2.shop"), {"Load_Balancer", "Load_Balancer_Group", "Logical_Router"}),
     ):
         cluster.units.clear()

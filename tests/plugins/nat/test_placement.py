@@ -61,14 +61,14 @@ def test_pods_of_the_default_vpc_leave_by_the_address(cluster: FakeCluster) -> N
     policies = {
         (row["priority"], row["match"]): (row["action"], *row["nexthops"]) for row in cluster.rows("Logical_Router_Policy").values()
     }
-    outward, beside = ("reroute", "10.5.204.254"), " && ip4.dst == 10.5.204.0/24"
+    outward, beside = ("reroute", "10.5.204.254"), ' && outport == "ovn-cluster-external"'
     assert (
         policies.items()
         >= {
             (29250, f"ip4.src == {web}"): outward,
             (29050, "ip4.src == 10.16.0.0/16"): outward,
             (29260, f"ip4.src == {db} && tcp.src == 8080"): outward,
-            (29270, f"ip4.src == {web}{beside}"): ("allow",),
+            (29255, f"ip4.src == {web}{beside}"): ("allow",),
             (29270, f"ip4.src == {db} && tcp.src == 8080{beside}"): ("allow",),
         }.items()
     )

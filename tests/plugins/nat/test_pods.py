@@ -116,7 +116,7 @@ def test_explain_says_by_which_addresses_a_pod_is_reached_and_seen(cluster: Fake
     assert f"external hosts reach it at {X}, the source of its outgoing traffic (OvnFip pods-{X})" in web
     assert "external hosts reach its port 22/tcp at 10.5.204.102, port 2222 (OvnDnatRule ssh)" in web
     assert "OvnFip late names it, but is not applied: spec.v4Ip" in web
-    assert plain.endswith("its outgoing traffic has the source 10.5.204.102 (OvnSnatRule all)")
+    assert plain.endswith("its outgoing traffic has the source 10.5.204.102 (OvnSnatRule all), if it leaves through Subnet external")
     assert "is used by OvnDnatRule ssh" in "\n".join(cluster.ask("explain", OVN_EIPS, "e"))
 
 

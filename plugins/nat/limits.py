@@ -1,0 +1,37 @@
+"""What a rule that is in effect does not do. Its condition ``Ready`` and ``explain`` say it."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+
+from ovnloom.plugins.nat.decision import Translation, with_same_target
+from ovnloom.plugins.nat.policies import ways_of
+from ovnloom.plugins.nat.rules import OVN_FIPS, OvnFip, OvnSnatRule, RouterLBRule, kind_and_name
+from ovnloom.sdk import ClusterConfig, View
+
+
+def limits_of(translation: Translation, view: View, cluster: ClusterConfig) -> list[str]:
+    return list(dict.fromkeys(_limits(translation, view, cluster)))
+
+
+def overriding_fips(translation: Translation, view: View, cluster: ClusterConfig) -> dict[str, Translation]:
+    """For an OvnSnatRule: those of its single addresses that have an OvnFip in the same external Subnet, with that."""
+    sources = {internal_ip for _, internal_ip in translation.pairs}
+    return {
+        internal_ip: fip
+        for fip in with_same_target(translation, OVN_FIPS, view, cluster)
+        for _, internal_ip in fip.pairs
+        if internal_ip in sources and fip.external.lease.subnet == translation.external.lease.subnet
+    }
+
+
+def _limits(translation: Translation, view: View, cluster: ClusterConfig) -> Iterator[str]:
+    rule, target = translation.rule, translation.target
+    yield from (way.limit for way in ways_of(translation, view, cluster) if way.limit)
+    if isinstance(rule, OvnSnatRule):
+        for address, fip in overriding_fips(translation, view, cluster).items():
+            yield f"{address} leaves with the address of {kind_and_name(fip.rule)} instead"
+    if isinstance(rule, OvnFip) and target.switch_rules:
+        yield "the target is the Vip of a SwitchLBRule, so only its ports are forwarded, and ping gets no reply"
+    if (isinstance(rule, RouterLBRule) or target.switch_rules) and translation.vpc == cluster.router:
+        yield "nodes get no reply at this address; a Service of the type LoadBalancer serves them, too"

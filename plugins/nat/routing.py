@@ -1,0 +1,123 @@
+"""Where a Vpc sends traffic by itself, seen from one of its external Subnets."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterator, Sequence
+from contextlib import suppress
+from dataclasses import replace
+from typing import NamedTuple
+
+import msgspec
+
+from ovnloom.plugins.nat.rules import parse_block
+from ovnloom.sdk import ClusterConfig, Fields, Kind, Object, Subnet, View, Vpc, VpcSpec, net
+from ovnloom.sdk.routes import ROUTED_VPCS, StaticRoute
+
+_NAMES_DESTINATION = re.compile(r"\.dst\s*==(?!\s*(0\.0\.0\.0|::)/0)")
+
+
+class PolicyRoute(Fields):
+    """An entry of ``spec.policyRoutes``, as its author wrote it: it may be invalid."""
+
+    priority: int = 0
+    match: str = ""
+    action: str = ""
+    next_hop_ip: str = msgspec.field(default="", name="nextHopIP")
+
+
+class RoutingVpcSpec(VpcSpec, rename="camel"):
+    static_routes: list[StaticRoute] = []
+    policy_routes: list[PolicyRoute] = []
+
+
+class RoutingVpc(Vpc):
+    spec: RoutingVpcSpec = msgspec.field(default_factory=RoutingVpcSpec)
+
+
+def _gateways(plural: str, kind: str, *, namespaced: bool) -> Kind[Object]:
+    """Their router policies take the traffic of Pods, whatever the routes say. They have a ``spec`` only while their plugin is enabled."""
+    indexes = {"way out of": lambda gateway: [gateway.spec.vpc] if hasattr(gateway, "spec") else []}
+    return Kind("kubeovn.io", "v1", plural, kind, Object, namespaced=namespaced, optional=True, indexes=indexes)
+
+
+ROUTING_VPCS: Kind[RoutingVpc] = replace(ROUTED_VPCS, struct=RoutingVpc)  # type: ignore[arg-type]  # a kind with more fields
+GATEWAYS = (
+    _gateways("vpc-nat-gateways", "VpcNatGateway", namespaced=False),
+    _gateways("vpc-egress-gateways", "VpcEgressGateway", namespaced=True),
+)
+
+
+class Route(NamedTuple):
+    block: net.Network
+    next_hop: net.Address
+    by_source: bool
+
+    @property
+    def is_way_out(self) -> bool:
+        """Whether it applies to every destination."""
+        return self.by_source or self.block.prefix == 0
+
+
+class Routing(NamedTuple):
+    """The valid static routes of a Vpc by their next hops: *here* in the rule's external Subnet, *outward* in another external Subnet,
+    and *inward* anywhere else, such as to a Pod. *neighbours* are the blocks of the other external Subnets.
+    """
+
+    blocks: Sequence[net.Network]
+    here: Sequence[Route]
+    outward: Sequence[Route]
+    inward: Sequence[Route]
+    neighbours: Sequence[net.Network]
+    policies: Sequence[PolicyRoute]
+
+    def has_default_route(self, family: int) -> bool:
+        """Whether the default route leads through the rule's external Subnet."""
+        return any(route.block.prefix == 0 and route.block.version == family for route in self.here)
+
+    def has_other_way_out(self, family: int) -> bool:
+        return any(route.is_way_out and route.block.version == family for route in (*self.outward, *self.inward))
+
+    @property
+    def private_networks(self) -> list[net.Network]:
+        """What is behind the rule's external Subnet, if the Vpc routes only some networks through it. Otherwise empty."""
+        return [] if any(route.is_way_out for route in self.here) else destinations(self.here)
+
+    def rerouted_to(self, family: int, *, here: bool) -> list[net.Address]:
+        """The next hops of the Vpc's policies that apply to every destination: in the rule's external Subnet, or all others."""
+        ways_out = (policy for policy in self.policies if policy.action == "reroute" and not _NAMES_DESTINATION.search(policy.match))
+        texts = (text.strip() for policy in ways_out for text in policy.next_hop_ip.split(","))
+        hops = (net.address(text) for text in texts if net.is_address(text))
+        return [hop for hop in hops if hop.version == family and _within(hop, self.blocks) == here]
+
+
+def routing_of(name: str, external: Subnet, target: Subnet | None, view: View, cluster: ClusterConfig) -> Routing:
+    """Of the Vpc *name*. If the rule's Pods are all in *target*, only the routes in its route table count."""
+    vpc = view.get(ROUTING_VPCS, name)
+    spec = vpc.spec if vpc else RoutingVpcSpec()
+    others = sorted({cluster.external_subnet, *spec.extra_external_subnets} - {external.metadata.name})
+    neighbours = [block for subnet in map(view.applied_subnet, others) if subnet for block in subnet.blocks]
+    here, outward, inward = list[Route](), list[Route](), list[Route]()
+    for route in _valid([route for route in spec.static_routes if target is None or route.route_table == target.spec.route_table]):
+        (here if _within(route.next_hop, external.blocks) else outward if _within(route.next_hop, neighbours) else inward).append(route)
+    return Routing(external.blocks, here, outward, inward, neighbours, spec.policy_routes)
+
+
+def has_gateways(vpc: str, view: View) -> bool:
+    return any(any(view.scan(kind, "way out of", vpc)) for kind in GATEWAYS)
+
+
+def destinations(routes: Sequence[Route]) -> list[net.Network]:
+    """The networks that *routes* name, without default routes."""
+    return sorted({route.block for route in routes if not route.is_way_out})
+
+
+def _valid(routes: Sequence[StaticRoute]) -> Iterator[Route]:
+    for route in routes:
+        with suppress(ValueError):  # the plugin vpc reports it
+            block = net.sloppy_network(route.cidr) if "/" in route.cidr else parse_block(route.cidr)
+            yield Route(block, net.address(route.next_hop_ip), route.policy == "policySrc")
+
+
+def _within(address: net.Address, blocks: Sequence[net.Network]) -> bool:
+    return any(block.contains(address) for block in blocks)

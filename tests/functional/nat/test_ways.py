@@ -1,0 +1,250 @@
+"""Replies in a Vpc with two external Subnets, and flows whose rule changes under them."""
+
+from __future__ import annotations
+
+import asyncio
+import socket
+from collections.abc import AsyncIterator
+from contextlib import AsyncExitStack, suppress
+from functools import partial
+from typing import Any
+
+import pytest
+
+from ovnloom.agent import netns, stale_connections
+from ovnloom.core.kube.merged_kinds import as_struct
+from ovnloom.plugins.loadbalancer.plugin import LoadBalancerPlugin
+from ovnloom.plugins.nat.plugin import NatPlugin
+from ovnloom.plugins.nat.rules import OVN_DNAT_RULES, OVN_FIPS
+from ovnloom.plugins.underlay.plugin import UnderlayPlugin
+from ovnloom.plugins.vip.plugin import VipPlugin
+from ovnloom.sdk.names import IP_ADDRESS, LOGICAL_SWITCH
+from ovnloom.sdk.testing import pod
+from tests.agent.conftest import Bed, a_node, bed
+from tests.agent.node import pod_namespace, sh
+from tests.functional.gateway.live import NODE, NODE_IPS, PORT, LiveCluster, live_cluster
+from tests.plugins.nat.words import eip
+from tests.plugins.underlay.objects import manifest, network, vlan
+
+__all__ = ["a_node", "bed"]
+pytestmark = [pytest.mark.node, pytest.mark.ovn]
+NETWORKS = {"external": 204, "public": 205}
+FAR = ("198.51.100.7", "2001:db8:100::7")
+ALL_PROTOCOLS = 3  # ETH_P_ALL
+
+
+def outside(subnet: str, host: int) -> tuple[str, str]:
+    return f"10.5.{NETWORKS[subnet]}.{host}", f"fd00:{NETWORKS[subnet]}::{host}"
+
+
+def address(name: str, subnet: str, host: int) -> dict[str, Any]:
+    v4, v6 = outside(subnet, host)
+    return eip(name, externalSubnet=subnet, v4Ip=v4, v6Ip=v6)
+
+
+class Site:
+    """A router outside with a leg in each external Subnet, and the host ``far`` behind it. Each Pod and ``far`` answer datagrams with their
+    name and the sender's address.
+    """
+
+    def __init__(self, live: LiveCluster, stack: AsyncExitStack) -> None:
+        self.live, self.stack = live, stack
+        self.heard: list[str] = []  # who got a datagram
+
+    async def socket(self, name: str, family: int, kind: int = socket.SOCK_DGRAM, protocol: int = 0) -> socket.socket:
+        make = partial(socket.socket, family, kind | socket.SOCK_NONBLOCK, protocol)
+        if name == NODE:
+            return self.stack.enter_context(make())
+        with netns.opened(self.live.spaces[name]) as space:
+            return self.stack.enter_context(await netns.inside(space, make))
+
+    async def start(self, subnet: str, prefix: int, **hosts: int) -> None:
+        for name, host in hosts.items():
+            notes = {LOGICAL_SWITCH: subnet, IP_ADDRESS: f"10.{prefix}.0.{host},fd00:{prefix}::{host}"}
+            await self.live.apply(pod(name, "d", "node1", annotations=notes))
+            await self.serve(name)
+
+    async def serve(self, name: str) -> None:
+        def answer() -> None:
+            _, sender = server.recvfrom(1 << 16)
+            self.heard.append(name)
+            server.sendto(f"{name} {sender[0].removeprefix('::ffff:')}".encode(), sender)
+
+        server, loop = await self.socket(name, socket.AF_INET6), asyncio.get_running_loop()
+        server.bind(("::", PORT))
+        loop.add_reader(server, answer)
+        self.stack.callback(loop.remove_reader, server)
+
+    async def flow(self, name: str, target: str, port: int = PORT) -> socket.socket:
+        """It is connected, so it takes replies from the address that was asked only."""
+        client = await self.socket(name, socket.AF_INET6 if ":" in target else socket.AF_INET)
+        client.connect((target, port))
+        return client
+
+    async def ask(self, name: str, targets: tuple[str, ...], port: int = PORT) -> list[str]:
+        return [await answer_to(await self.flow(name, target, port)) for target in targets]
+
+    async def sources(self, device: str) -> set[str]:
+        """From now on, the IPv4 sources of what arrives at *device* of the router."""
+
+        def note() -> None:
+            packet, (_, kind, direction, *_) = capture.recvfrom(1 << 16)
+            if kind == 0x0800 and direction != socket.PACKET_OUTGOING:
+                seen.add(socket.inet_ntoa(packet[12:16]))
+
+        capture, seen, loop = await self.socket("router", socket.AF_PACKET), set[str](), asyncio.get_running_loop()
+        capture.bind((device, ALL_PROTOCOLS))
+        loop.add_reader(capture, note)
+        self.stack.callback(loop.remove_reader, capture)
+        return seen
+
+
+async def answer_to(flow: socket.socket, tries: int = 10) -> str:
+    loop = asyncio.get_running_loop()
+    with suppress(OSError):
+        while flow.recv(99):  # late answers to earlier tries
+            pass
+    for _ in range(tries):
+        with suppress(TimeoutError, OSError):
+            flow.send(b"?")
+            return (await asyncio.wait_for(loop.sock_recv(flow, 99), 0.5)).decode()
+    return ""
+
+
+@pytest.fixture
+async def site(bed: Bed) -> AsyncIterator[Site]:
+    router, far = (f"{bed.node.home.name}-{name}" for name in ("router", "far"))
+    async with live_cluster(bed, UnderlayPlugin, NatPlugin, VipPlugin, LoadBalancerPlugin) as live, AsyncExitStack() as stack:
+        for name, space in (("router", router), ("far", far)):
+            live.spaces[name] = stack.enter_context(pod_namespace(space))
+            sh("ip", "netns", "exec", space, "sysctl", "-qw", "net.ipv6.conf.default.accept_dad=0")
+        commands = [
+            f"-n {router} link add far up type veth peer name eth0 netns {far}",
+            f"-n {far} link set eth0 up",
+            *(f"-n {router} address add {one} dev far" for one in ("198.51.100.1/24", "2001:db8:100::1/64")),
+            *(f"-n {far} address add {one} dev eth0" for one in (f"{FAR[0]}/24", f"{FAR[1]}/64")),
+            *(f"-n {far} route add default via {one}" for one in ("198.51.100.1", "2001:db8:100::1")),
+            f"netns exec {router} sysctl -qw net.ipv4.ip_forward=1 net.ipv6.conf.all.forwarding=1 net.ipv4.conf.all.rp_filter=1",
+        ]
+        objects, labels = [], {"ovn.kubernetes.io/external-gw": "true"}
+        for name, number in NETWORKS.items():
+            v4, v6 = outside(name, 254)
+            commands += [
+                f"link add up{number} up type veth peer name {name} netns {router}",
+                f"-n {router} link set {name} up",
+                *(f"-n {router} address add {one} dev {name}" for one in (f"{v4}/24", f"{v6}/64")),
+                f"netns exec {router} ethtool -K {name} tx off",  # the userspace datapath wants whole checksums
+            ]
+            blocks = f"10.5.{number}.0/24,fd00:{number}::/64"
+            objects += [network(name, defaultInterface=f"up{number}"), vlan(name, 0, name)]
+            objects += [manifest("Subnet", name, cidrBlock=blocks, gateway=f"{v4},{v6}", vlan=name)]
+            labels[f"{name}.provider-network.kubernetes.io/ready"] = "true"
+        for words in commands:
+            sh("ip", *words.split())
+        for name, number in NETWORKS.items():
+            bed.node.vsctl(*f"add-br br-{name} -- set Bridge br-{name} datapath_type=netdev -- add-port br-{name} up{number}".split())
+        bed.node.vsctl("set", "Open_vSwitch", ".", "external_ids:ovn-bridge-mappings=external:br-external,public:br-public")
+        await live.apply({"apiVersion": "v1", "kind": "Node", "metadata": {"name": "node1", "labels": labels}}, *objects)
+        stack.callback(asyncio.create_task(stale_connections.run(bed.agent.switch)).cancel)
+        made = Site(live, stack)
+        await made.serve("far")
+        yield made
+
+
+def forward(name: str, to: str, port: int, **spec: Any) -> dict[str, Any]:
+    return manifest("OvnDnatRule", name, ovnEip=name, ipName=to, protocol="udp", externalPort=str(port), internalPort=str(PORT), **spec)
+
+
+def seen(name: str, addresses: tuple[str, ...]) -> list[str]:
+    return [f"{name} {one}" for one in addresses]
+
+
+async def test_replies_leave_where_the_request_came_in(site: Site) -> None:
+    live, fip, shared, port = site.live, outside("public", 150), outside("external", 151), outside("public", 152)
+    routes = [{"cidr": cidr, "nextHopIP": hop} for cidr, hop in zip(("0.0.0.0/0", "::/0"), outside("external", 254), strict=True)]
+    await live.apply(
+        manifest("Vpc", "blue", enableExternal=True, extraExternalSubnets=["public"], staticRoutes=routes),
+        manifest("Subnet", "inside", vpc="blue", cidrBlock="10.66.0.0/24,fd00:66::/64"),
+    )
+    await site.start("inside", 66, old=5, new=6, other=7)
+    await live.apply(
+        *(address("fip", "public", 150), address("shared", "external", 151), address("port", "public", 152), address("vip", "public", 153)),
+        manifest("OvnFip", "fip", ovnEip="fip", ipName="old.d"),
+        manifest("OvnSnatRule", "shared", ovnEip="shared", vpcSubnet="inside"),
+        forward("port", "other.d", 53),
+        manifest("Vip", "vip", subnet="inside", type="switch_lb_vip", v4ip="10.66.0.100"),
+        forward("vip", "vip", 54, ipType="vip"),
+        manifest(
+            "SwitchLBRule", "vip", vip="10.66.0.100", endpoints=["10.66.0.7"], ports=[{"protocol": "UDP", "port": PORT, "targetPort": PORT}]
+        ),
+    )
+    assert not live.ovn.world.failures
+    on_wire = {name: await site.sources(name) for name in NETWORKS}
+    assert await site.ask("far", fip) == seen("old", FAR)
+    assert await site.ask("far", port, 53) == seen("other", FAR)
+    assert await site.ask("far", outside("public", 153)[:1], 54) == seen("other", FAR[:1])
+    assert await site.ask("old", FAR) == seen("far", fip)
+    assert await site.ask("other", FAR) == seen("far", shared)
+
+    incoming, outgoing = [await site.flow("far", one) for one in fip], await site.flow("other", FAR[0])
+    to_port, of_old = await site.flow("far", port[0], 53), await site.flow("old", FAR[0])
+    assert all([await answer_to(flow) for flow in (*incoming, outgoing, to_port, of_old)])
+    await live.apply(
+        manifest("OvnFip", "fip", ipName="new.d"),
+        address("next", "external", 154),
+        forward("port", "new.d", 53),
+        manifest("OvnSnatRule", "shared", ovnEip="next"),
+    )
+    assert [await answer_to(flow) for flow in incoming] == seen("new", FAR)
+    assert await answer_to(to_port) == f"new {FAR[0]}"
+    assert await answer_to(outgoing) == await answer_to(of_old) == "far 10.5.204.154"
+    await live.ovn.delete(OVN_FIPS, "fip")
+    await live.ovn.delete(OVN_DNAT_RULES, "port")
+    await live.apply()
+    site.heard.clear()
+    assert not any(await asyncio.gather(*(answer_to(flow, 2) for flow in (*incoming, to_port)))) and not site.heard
+    for name, number in NETWORKS.items():
+        assert {source.rpartition(".")[0] for source in on_wire[name]} - {"198.51.100"} == {f"10.5.{number}"}
+
+
+async def test_pods_of_the_default_vpc_answer_hosts_nodes_and_pods(site: Site) -> None:
+    live, fip, port = site.live, outside("external", 150), outside("public", 152)
+    await live.apply(
+        manifest("Vpc", "ovn-cluster", enableExternal=True, extraExternalSubnets=["public"]),
+        manifest("Subnet", "plain", cidrBlock="10.65.0.0/24,fd00:65::/64", natOutgoing=True),
+    )
+    await site.start("plain", 65, web=5, client=6)
+    await live.apply(
+        *(address("fip", "external", 150), address("same", "external", 151), address("port", "public", 152)),
+        manifest("OvnFip", "fip", ovnEip="fip", ipName="web.d"),
+        manifest("OvnSnatRule", "same", ovnEip="same", ipName="web.d"),
+        forward("same", "web.d", 53),
+        forward("port", "client.d", 53),
+    )
+    assert not live.ovn.world.failures
+    assert await site.ask("far", fip) == await site.ask("far", outside("external", 151), 53) == seen("web", FAR)
+    assert await site.ask("web", FAR) == seen("far", fip)
+    assert await site.ask("far", port, 53) == seen("client", FAR)
+
+    for words in (
+        f"route replace 10.5.0.0/16 via 192.0.2.9 dev eth1 src {NODE_IPS[0]}",
+        f"route replace fd00:200::/23 via 2001:db8::9 src {NODE_IPS[1]}",
+    ):
+        sh("ip", *words.split())
+    await tell_node(live)
+    assert [answer.partition(" ")[0] for answer in await site.ask(NODE, fip)] == ["web", "web"]
+    assert await site.ask("client", fip) == seen("web", ("10.65.0.6", "fd00:65::6")), "policies must see the Pod, and not its node"
+    assert all(await site.ask("web", fip))
+    flows = [await site.flow(NODE, fip[0]), await site.flow(NODE, port[1], 53), await site.flow("client", fip[0])]
+    assert [(await answer_to(flow)).partition(" ")[0] for flow in flows] == ["web", "client", "web"]
+    await live.apply(manifest("OvnFip", "fip", ipName="client.d"), forward("port", "web.d", 53))
+    await tell_node(live)
+    assert [(await answer_to(flow)).partition(" ")[0] for flow in flows] == ["client", "web", "client"]
+
+
+async def tell_node(live: LiveCluster) -> None:
+    for kind in (OVN_FIPS, OVN_DNAT_RULES):
+        cache = live.bed.agent.caches[kind.resource]
+        for rule in live.ovn.world.caches[kind.resource].all():
+            cache.upsert(as_struct(rule, cache.kind.struct))
+    await live.bed.settled()
