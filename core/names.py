@@ -267,6 +267,12 @@ def distributed_blocks(family: str) -> str:
     return group("distributed", f"ip{family}")
 
 
+def vlan_pods(subnet: str, family: int) -> str:
+    """The address set of what pods have in *subnet*, which is on a VLAN and on its Vpc's router. All other addresses there are hosts'."""
+    name = group(subnet, "u2o_pods", f"ip{family}")
+    return f"_{name}" if name[0].isdigit() else name
+
+
 def node_addresses(family: str | int) -> str:
     """The address set of the InternalIPs of all nodes. *family*: 4 or 6."""
     return group("nodes", f"ip{family}")

@@ -4,20 +4,38 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
-from ovnloom.plugins.underlay.model import PROVIDER_NETWORKS, VLANS, ProviderNetwork, Vlan, report_of
-from ovnloom.sdk import NODES, SUBNETS, Node, Pod, Subnet, View
-from ovnloom.sdk.names import in_ovn, localnet_port
+from ovnloom.plugins.underlay.model import PROVIDER_NETWORKS, SERVICES, VLANS, ProviderNetwork, Vlan, report_of
+from ovnloom.sdk import NODES, SUBNETS, AddressLease, ClusterConfig, Node, Pod, Subnet, View
+from ovnloom.sdk.names import DEFAULT_PROVIDER, in_ovn, localnet_port
 
 MAX_NODES = 20  # listed in one answer
 
 
-def of_pod(pod: Pod, view: View) -> Iterator[str]:
+def of_pod(pod: Pod, cluster: ClusterConfig, view: View) -> Iterator[str]:
     for lease in view.leases(pod):
         subnet = view.applied_subnet(lease.subnet)
         if lease.in_ovn and subnet and (vlan := _vlan_of(subnet, view)):
             network, node = view.get(PROVIDER_NETWORKS, vlan.network), view.get(NODES, pod.spec.node_name)
             yield f"{lease.port} is in {_describe_vlan(vlan)}, by port {localnet_port(lease.subnet)} of its switch"
             yield _describe_node(node, vlan.network, network)
+            yield from filter(None, [why_no_services(lease, cluster, view)])
+
+
+def why_no_services(lease: AddressLease, cluster: ClusterConfig, view: View) -> str:
+    """Why the pod with *lease*, of a Subnet on a VLAN, does not reach the cluster's DNS in the default Subnet; empty if it may.
+
+    A default Subnet without ``natOutgoing`` is taken to be known to the physical network's routers.
+    """
+    subnet = view.applied_subnet(lease.subnet)
+    if lease.provider != DEFAULT_PROVIDER or subnet is None or subnet.on_router or not subnet.spec.cidr_block:
+        return ""
+    default = view.applied_subnet(cluster.default_subnet)
+    if default is None or not default.routed_by_vpc or not default.spec.nat_outgoing or not view.get(SERVICES, "kube-dns", "kube-system"):
+        return ""
+    return (
+        f"Subnet {lease.subnet} has no spec.u2oInterconnection, so the pod reaches neither the cluster's DNS nor other Services with "
+        f"endpoints in Subnet {cluster.default_subnet}, unless its gateway has a route there; set that field to true"
+    )
 
 
 def of_subnet(subnet: Subnet, view: View) -> Iterator[str]:

@@ -206,3 +206,6 @@ VLANS = Kind(
         verbs=("create", "patch"),
     ),
 )
+
+
+SERVICES: Kind[Object] = Kind("", "v1", "services", "Service", Object)  # to tell whether the cluster has DNS

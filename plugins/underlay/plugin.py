@@ -11,6 +11,7 @@ from msgspec.structs import replace as replace_struct
 from ovnloom.plugins.underlay import explain, rows
 from ovnloom.plugins.underlay.model import (
     PROVIDER_NETWORKS,
+    SERVICES,
     SUBNET_INDEXES,
     VLANS,
     ProviderNetwork,
@@ -22,6 +23,7 @@ from ovnloom.plugins.underlay.model import (
 from ovnloom.plugins.underlay.settings import UnderlayConfig
 from ovnloom.plugins.underlay.validate import ineffective_fields, network_problems, vlan_problems
 from ovnloom.sdk import (
+    CONDITIONED_NODES,
     IPS,
     NODES,
     PODS,
@@ -62,6 +64,7 @@ from ovnloom.sdk.names import (
     in_ovn,
     interconnection_port,
 )
+from ovnloom.sdk.uplinks import why_node_is_cut_off
 
 MAX_NAMES_SHOWN = 3  # objects in a message
 
@@ -77,7 +80,8 @@ class UnderlayPlugin(Plugin):
 
     @hookimpl
     def resource_kinds(self) -> Iterable[Kind[Object]]:
-        return [replace(SUBNETS, indexes={**SUBNETS.indexes, **SUBNET_INDEXES}), PROVIDER_NETWORKS, VLANS, PODS, IPS]
+        subnets = replace(SUBNETS, indexes={**SUBNETS.indexes, **SUBNET_INDEXES})
+        return [subnets, PROVIDER_NETWORKS, VLANS, PODS, IPS, CONDITIONED_NODES, SERVICES]
 
     @hookimpl
     def validate(self, obj: Object, view: View) -> Iterable[str]:
@@ -174,7 +178,7 @@ class UnderlayPlugin(Plugin):
     def explain(self, obj: Object, view: View) -> Iterable[str]:
         match obj:
             case Pod():
-                return explain.of_pod(obj, view)
+                return explain.of_pod(obj, self.cluster, view)
             case Subnet():
                 return explain.of_subnet(obj, view)
             case Vlan():
@@ -221,6 +225,7 @@ class UnderlayPlugin(Plugin):
         yield rows.localnet(applied, vlan)
         port = interconnection_port(applied.spec.vpc, name)
         if (lease := view.lease(port)) is None or lease.uid != subnet.metadata.uid:
+            yield from rows.routed_to_pods(applied) if applied.routed_by_vpc else ()
             return
         ip = view.get(IPS, port)
         lease = replace_struct(lease, mac=router_mac(port, ip.spec.mac_address if ip else ""))
@@ -228,14 +233,19 @@ class UnderlayPlugin(Plugin):
         yield ip_object(lease, pod=port, namespace="default", node="", owners=(owner,))
         interconnection = rows.Interconnection(applied, view.subnet_ports(applied), lease, applied.spec.vpc == self.cluster.router)
         yield from interconnection.router_port()
-        in_vpc = view.select(SUBNETS, "vpc", applied.spec.vpc) if applied.spec.u2o_features.overlay_only_routing else ()
-        overlay_blocks = [block for other in in_vpc if other.routed_by_vpc for block in other.blocks]
+        yield from rows.routed_to_pods(applied, lease.mac)
+        # The router of another Vpc is only on the nodes of its pods, so the chosen node might not have it.
+        nodes = view.list(CONDITIONED_NODES) if interconnection.in_default_vpc else ()
+        connected = (node for node in nodes if node.ready and report_of(node, vlan.network).ready)
+        if answering := min(connected, key=lambda node: (bool(why_node_is_cut_off(node, vlan.network)), node.metadata.name), default=None):
+            yield from interconnection.one_arp_reply(view.node_port(answering))
+        overlay_blocks = [block for other in view.select(SUBNETS, "vpc", applied.spec.vpc) if other.routed_by_vpc for block in other.blocks]
         yield from interconnection.policies([address for node in view.list(NODES) for address in node.internal_ips], overlay_blocks)
         if interconnection.in_default_vpc and applied.spec.enable_lb is False:
             yield from interconnection.service_policies(self.cluster.service_cidr)
 
     def _pod_state(self, pod: Pod, view: View) -> Iterator[Contribution]:
-        """Annotates the pod with its VLAN and ProviderNetwork, and adds it to the address set for ``u2oInterconnection``."""
+        """Annotates the pod with its VLAN and ProviderNetwork, and adds it to the address set of its Subnet's pods."""
         annotations = dict[str, str]()
         for lease in view.leases(pod):
             if not lease.in_ovn or not (subnet := view.applied_subnet(lease.subnet)) or not subnet.spec.vlan:
@@ -246,6 +256,8 @@ class UnderlayPlugin(Plugin):
                     f"none; name another Subnet in annotation {LOGICAL_SWITCH}, and use this one for a secondary interface",
                     "NoAddress",
                 )
+            if pod.metadata.annotations.get(ALLOCATED) != "true" and (reason := explain.why_no_services(lease, self.cluster, view)):
+                view.warn(reason, "NoClusterServices")
             if reason := self._why_unreachable(lease.subnet, pod, view):  # it was reachable when the pod got its address
                 view.warn(f"the pod is cut off from the physical network: {reason}", "ProviderNetworkNotReady")
             if vlan := view.get(VLANS, subnet.spec.vlan):
@@ -256,7 +268,7 @@ class UnderlayPlugin(Plugin):
                     annotation_for(lease.provider, VLAN_ID): str(vlan.tag),
                     annotation_for(lease.provider, PROVIDER_NETWORK): vlan.network,
                 }
-            if not subnet.routed_by_vpc and subnet.on_router and subnet.spec.vpc == self.cluster.router:
+            if subnet.on_router:
                 yield from rows.pod_addresses(lease)
         if annotations:
             yield Annotations(key_of(PODS, pod), annotations)

@@ -11,7 +11,7 @@ from typing import NamedTuple
 
 from ovnloom.plugins.underlay.model import Vlan
 from ovnloom.sdk import AddressLease, Row, RowKey, SetElement, Subnet, Value, net, reserve_priority
-from ovnloom.sdk.names import GATEWAY_ID, VPC_ID, distributed_blocks, group, localnet_port
+from ovnloom.sdk.names import GATEWAY_ID, VPC_ID, distributed_blocks, group, localnet_port, vlan_pods
 
 TO_NEARBY_NODES_PRIORITY = reserve_priority("Logical_Router_Policy", 31100, "from pods on a VLAN to nodes on the same one")
 BETWEEN_SUBNETS_PRIORITY = reserve_priority("Logical_Router_Policy", 31000, "traffic between Subnets")  # the plugin subnet has the same
@@ -22,6 +22,8 @@ WITH_VLAN_NEIGHBOURS_PRIORITY = reserve_priority("Logical_Router_Policy", 29415,
 TO_VLAN_HOSTS_PRIORITY = reserve_priority("Logical_Router_Policy", 29410, "to hosts on a VLAN, as if the router had no port there")
 TO_VLAN_PRIORITY = reserve_priority("Logical_Router_Policy", 29400, "to a VLAN")
 EGRESS_PRIORITY = reserve_priority("Logical_Router_Policy", 29000, "the way out of the cluster")
+UNTRACKED_PRIORITY = reserve_priority("ACL", 31480, "routed traffic to pods on a VLAN, where it passes the localnet port")
+ARP_PRIORITY = reserve_priority("ACL", 31481, "ARP requests of hosts for the router's address on a VLAN")
 NODE_EGRESS_CHAIN = "home"  # a chain of policies of the plugin node: each sends traffic of a node's pods to that node
 U2O_IDS = {"isU2ORoutePolicy": "true"}  # Kube-OVN's external_ids on these rows
 
@@ -42,6 +44,27 @@ def localnet(subnet: Subnet, vlan: Vlan) -> Row:
     if vlan.tag:
         columns["tag"] = vlan.tag
     return Row("Logical_Switch_Port", columns, RowKey("Logical_Switch", name).column("ports"))
+
+
+def routed_to_pods(subnet: Subnet, router_mac: str = "") -> Iterator[Row]:
+    """The address sets of the pods of *subnet*, and ACLs that leave what the router sends to them untracked at the localnet port.
+
+    That crosses the VLAN from the sender's node, while the other direction takes a tunnel or another VLAN. The localnet port sees half of
+    each connection, and would drop it as invalid. Policies are still checked at the pod's own port.
+
+    *router_mac* tells these packets from those of an external gateway, if there is one. So does an overlay source: where several routers
+    have a port in the Subnet, OVN gives a packet from another node the MAC address of any of them.
+    """
+    name = subnet.metadata.name
+    for block in subnet.blocks:
+        ip, pods, port = f"ip{block.version}", vlan_pods(name, block.version), localnet_port(name)
+        yield Row("Address_Set", {"name": pods, "external_ids": {"subnet": name}})
+        sent = received = f"{ip}.src != {block}"
+        if router_mac:
+            sent = f"eth.src == {router_mac} && {sent}"
+            received = f"(({sent}) || {ip}.src == ${overlay_blocks_set_name(subnet.spec.vpc, block.version)})"
+        yield _acl(name, "to-lport", UNTRACKED_PRIORITY, f'outport == "{port}" && {sent} && {ip}.dst == ${pods}', "allow-stateless")
+        yield _acl(name, "from-lport", UNTRACKED_PRIORITY, f'inport == "{port}" && {received} && {ip}.dst == {block}', "allow-stateless")
 
 
 class Interconnection(NamedTuple):
@@ -77,6 +100,13 @@ class Interconnection(NamedTuple):
         }
         yield Row("Logical_Switch_Port", peer, RowKey("Logical_Switch", name).column("ports"))
 
+    def one_arp_reply(self, node_port: str) -> Iterator[Row]:
+        """Every node has the router's port, but only that of *node_port* answers hosts. No ACL can stop neighbour discovery."""
+        name = self.subnet.metadata.name
+        if self.lease.v4:
+            request = f'inport == "{localnet_port(name)}" && arp.op == 1 && arp.tpa == {self.lease.v4}'
+            yield _acl(name, "from-lport", ARP_PRIORITY, f'{request} && !is_chassis_resident("{node_port}")', "drop")
+
     def policies(self, nodes: Sequence[str], overlay: Iterable[net.Network]) -> Iterator[Row | SetElement]:
         """*nodes*: the addresses of all nodes. *overlay*: the blocks of Subnets whose gateway is the Vpc's router."""
         name, only_overlay = self.subnet.metadata.name, self.subnet.spec.u2o_features.overlay_only_routing
@@ -84,9 +114,8 @@ class Interconnection(NamedTuple):
         for family in (4, 6):
             addresses = frozenset(str(node) for node in node_ips if node.version == family)
             yield _address_set(nodes_set_name(name, family), addresses, {**U2O_IDS, "subnet": name})
-            if only_overlay:
-                blocks = frozenset(str(block) for block in overlay if block.version == family)
-                yield _address_set(overlay_blocks_set_name(self.vpc, family), blocks, {"isU2OOverlayCIDRs": "true", "vpc": self.vpc})
+            blocks = frozenset(str(block) for block in overlay if block.version == family)
+            yield _address_set(overlay_blocks_set_name(self.vpc, family), blocks, {"isU2OOverlayCIDRs": "true", "vpc": self.vpc})
         for block, gateway in zip(self.subnet.blocks, self.subnet.spec.gateway.split(","), strict=False):
             family, ip = block.version, f"ip{block.version}"
             if family == 6:
@@ -122,8 +151,7 @@ class Interconnection(NamedTuple):
         """Keeps the path to hosts on the VLAN as it is without the router's port: they do not know it, and would reply elsewhere."""
         name, family, ip = self.subnet.metadata.name, block.version, f"ip{block.version}"
         to_vlans = f"{ip}.dst == ${underlay_blocks_set_name(self.vpc, family)}"
-        yield Row("Address_Set", {"name": pods_set_name(name, family), "external_ids": {"subnet": name}}, pods_only=True)
-        yield self._policy(TO_VLAN_PODS_PRIORITY, f"{ip}.dst == ${pods_set_name(name, family)}")
+        yield self._policy(TO_VLAN_PODS_PRIORITY, f"{ip}.dst == ${vlan_pods(name, family)}")
         yield Row("Address_Set", {"name": underlay_blocks_set_name(self.vpc, family), "external_ids": {"vpc": self.vpc}})
         yield SetElement(RowKey("Address_Set", underlay_blocks_set_name(self.vpc, family)), "addresses", str(block))
         yield self._policy(WITH_VLAN_NEIGHBOURS_PRIORITY, f"{ip}.src == {block} && {ip}.dst == {block}")
@@ -149,7 +177,7 @@ class Interconnection(NamedTuple):
 def pod_addresses(lease: AddressLease) -> Iterator[SetElement]:
     """Adds a pod's addresses to the address set of its Subnet's pods."""
     for address in lease.addresses:
-        yield SetElement(RowKey("Address_Set", pods_set_name(lease.subnet, 6 if ":" in address else 4)), "addresses", address)
+        yield SetElement(RowKey("Address_Set", vlan_pods(lease.subnet, 6 if ":" in address else 4)), "addresses", address)
 
 
 def nodes_set_name(subnet: str, family: int) -> str:
@@ -167,15 +195,15 @@ def underlay_blocks_set_name(vpc: str, family: int) -> str:
     return _set_name(vpc, "u2o_underlay_cidrs", family)
 
 
-def pods_set_name(subnet: str, family: int) -> str:
-    """The address set of the pods of *subnet*."""
-    return _set_name(subnet, "u2o_pods", family)
-
-
 def _set_name(owner: str, what: str, family: int) -> str:
     """Kube-OVN's name, with ``_`` before a leading digit, which OVN could not parse in a match."""
     name = group(owner, what, f"ip{family}")
     return f"_{name}" if name[0].isdigit() else name
+
+
+def _acl(switch: str, direction: str, priority: int, match: str, action: str) -> Row:
+    columns: dict[str, Value] = {"direction": direction, "priority": priority, "match": match, "action": action}
+    return Row("ACL", columns, RowKey("Logical_Switch", switch).column("acls"))
 
 
 def _address_set(name: str, addresses: frozenset[str], external_ids: dict[str, str]) -> Row:

@@ -34,6 +34,7 @@ from ovnloom.sdk import (
     ip_object,
     is_forwarding,
     key_of,
+    net,
     shown,
     tenants,
     with_recorded_addresses,
@@ -123,10 +124,12 @@ class VipPlugin(Plugin):
         yield ip_object(lease, pod=name, namespace=spec.namespace, node="", pod_type="Vip")
         if spec.type == VIRTUAL_MACHINE:
             yield rows.virtual_machine_port(lease)
+            yield from rows.among_pods(view.applied_subnet(lease.subnet), lease.addresses)
         if spec.type == SHARED and spec.namespace and not any(_has(pod, lease, view) for pod in view.select(PODS, "vip", name)):
             pods = [pod for pod in view.select(PODS, "aaps", name) if vip.selects(pod)]
             parents = [pod_lease.port for pod in pods for pod_lease in view.leases(pod) if pod_lease.subnet == lease.subnet]
             yield from rows.virtual_ports(self._virtual_port(name, view), lease, parents)
+            yield from rows.among_pods(view.applied_subnet(lease.subnet), lease.addresses if parents else ())
 
     def _virtual_port(self, vip: str, view: View) -> str:
         """The name of a shared Vip's port: its own, unless a pod's, a node's or a Subnet's port can be called so."""
@@ -166,6 +169,7 @@ class VipPlugin(Plugin):
             pods = view.select(PODS, "port vips", address)
             parents = [own.port for pod in pods for own in view.leases(pod) if own.subnet == name and _shares(pod, own, address)]
             yield rows.virtual_port(f"{name}-vip-{address}", name, address, parents)
+            yield from rows.among_pods(subnet, [address] if parents and net.contains(spec.cidr_block, address) else ())
         leases = [_lease(vip, view) for vip in view.select(VIPS, "load balancer", name)]
         if addresses := " ".join(address for lease in leases if lease and lease.subnet == name for address in lease.addresses):
             yield MapEntries(RowKey("Logical_Switch_Port", view.subnet_ports(subnet)[1]), "options", {"arp_proxy": addresses})

@@ -4,7 +4,8 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Iterator
 
-from ovnloom.sdk import AddressLease, Row, RowKey, Value
+from ovnloom.sdk import AddressLease, Row, RowKey, SetElement, Subnet, Value
+from ovnloom.sdk.names import in_ovn, vlan_pods
 
 
 def virtual_port(name: str, subnet: str, address: str, parents: Iterable[str]) -> Row:
@@ -21,6 +22,13 @@ def virtual_ports(name: str, lease: AddressLease, parents: Iterable[str]) -> Ite
     parents = list(parents)
     for number, address in enumerate(lease.addresses):
         yield virtual_port(f"{name}/ipv6" if number else name, lease.subnet, address, parents)
+
+
+def among_pods(subnet: Subnet | None, addresses: Iterable[str]) -> Iterator[SetElement]:
+    """On a VLAN the router tells pods from hosts by an address set of the plugin ``underlay``. This adds *addresses* to it."""
+    if subnet and subnet.spec.vlan and subnet.on_router and in_ovn(subnet.spec.provider):
+        for address in addresses:
+            yield SetElement(RowKey("Address_Set", vlan_pods(subnet.metadata.name, 6 if ":" in address else 4)), "addresses", address)
 
 
 def virtual_machine_port(lease: AddressLease) -> Row:

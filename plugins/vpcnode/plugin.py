@@ -38,7 +38,9 @@ class VpcNodePlugin(Plugin):
         services = sorted(self._services(view))
         yield rows.port(subnet)
         yield rows.acl(subnet)
-        yield from rows.policies(subnet, view.subnet_ports(subnet)[0], services)
+        router_port, to_router = view.subnet_ports(subnet)
+        yield from rows.marked_replies(subnet, to_router)
+        yield from rows.policies(subnet, router_port, services)
         yield Annotations(key_of(SUBNETS, obj), {REACHED_THROUGH_NODE: ",".join(services)})
 
     @hookimpl

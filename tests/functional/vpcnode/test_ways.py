@@ -38,15 +38,15 @@ async def test_the_ways_between_a_pod_and_its_node(ovn: Ovn, connect: Open) -> N
     other = str(next(iter(world.rows("Logical_Switch_Port")["other.blue"]["addresses"]))).split()[0]
     gateway = world.rows("Logical_Router_Port")["blue-blue-1"]["mac"]
 
-    def from_pod(packet: str) -> str:
+    def from_pod(packet: str, *options: str) -> str:
         addresses = f"ip6.src == {v6}" if "ip6" in packet else f"ip4.src == {v4}"
-        return ovn.trace(
-            "blue-1", f'inport == "web.blue" && eth.src == {mac} && eth.dst == {gateway} && ip.ttl == 64 && {addresses} && {packet}'
-        )
+        frame = f'inport == "web.blue" && eth.src == {mac} && eth.dst == {gateway}'
+        return ovn.trace(*options, "blue-1", f"{frame} && ip.ttl == 64 && {addresses} && {packet}")
 
-    for packet in ("ip4.dst == 10.96.0.10 && udp.dst == 53", "ip6.dst == fd00:10:96::a && udp.dst == 53", "ip4.dst == 192.0.2.1 && tcp"):
+    for packet in ("ip4.dst == 10.96.0.10 && udp.dst == 53", "ip6.dst == fd00:10:96::a && udp.dst == 53"):
         assert SENT in from_pod(packet)
-    for elsewhere in ("10.96.0.11", "198.51.100.1"):
+    assert SENT in from_pod("ip4.dst == 192.0.2.1 && tcp && ct_label.obs_point_id == 128", "--ct=est,rpl"), "the reply to a probe"
+    for elsewhere in ("10.96.0.11", "198.51.100.1", "192.0.2.1"):
         assert SENT not in from_pod(f"ip4.dst == {elsewhere} && tcp")
     probe = f"eth.dst == {mac} && ip4.dst == {v4} && tcp && ip4.src == 192.0.2.1"
     for port, source, reached in (

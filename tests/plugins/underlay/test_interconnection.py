@@ -82,6 +82,20 @@ def test_its_policies(cluster: FakeCluster) -> None:
     assert sets["ovn.cluster.u2o_underlay_cidrs.ip4"]["addresses"] == {"10.70.0.0/24"}
 
 
+def test_a_vip_counts_as_a_pod(cluster: FakeCluster) -> None:
+    """Traffic to a host would leave by the sender's node, masqueraded."""
+    cluster.apply(subnet(u2oInterconnection=True), manifest("Vip", "entry", subnet="wire", namespace="wire", v4ip="10.70.0.50"))
+    cluster.apply(pod("a", "wire", annotations={ANNOTATION + "aaps": "entry"}))
+    assert "10.70.0.50" in cluster.rows("Address_Set")["wire.u2o_pods.ip4"]["addresses"] and not cluster.failures
+
+
+def test_a_pod_hears_that_it_has_no_dns(cluster: FakeCluster) -> None:
+    cluster.apply("{apiVersion: v1, kind: Service, metadata: {name: kube-dns, namespace: kube-system}}", pod("a", "wire"))
+    cluster.apply(subnet(u2oInterconnection=True))
+    cluster.apply(pod("b", "wire"))
+    assert {(failure.key.name, failure.reason) for failure in cluster.failures} == {("a", "NoClusterServices")}
+
+
 def test_a_route_names_the_gateway_of_ipv6(cluster: FakeCluster) -> None:
     """By policies alone OVN would not find its MAC address."""
     before = set(cluster.rows("Logical_Router_Static_Route"))

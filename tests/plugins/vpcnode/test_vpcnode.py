@@ -47,7 +47,8 @@ def cluster_of(*vpcs: str) -> FakeCluster:
 def test_what_is_for_the_node_goes_to_its_port() -> None:
     cluster = cluster_of("blue")
     assert cluster.rows("Logical_Switch_Port")["node@blue-1"]["addresses"] == {f"{PORT_MAC} 10.20.0.0"}
-    policy = cluster.rows("Logical_Router_Policy")['blue|30010|inport == "blue-blue-1" && ip4.dst == {$nodes.ip4, 10.96.0.10}']
+    match = 'inport == "blue-blue-1" && ip4 && (pkt.mark == 128 || ip4.dst == {10.96.0.10})'
+    policy = cluster.rows("Logical_Router_Policy")[f"blue|30010|{match}"]
     assert (policy["action"], policy["nexthops"]) == ("reroute", {"10.20.0.0"})
     assert cluster.get(SUBNETS, "blue-1").metadata.annotations[REACHED_THROUGH_NODE] == "10.96.0.10,fd00:10:96::a"
 
