@@ -6,7 +6,7 @@ from collections.abc import Iterator
 
 from ovnloom.plugins.nat.decision import Translation, with_same_target
 from ovnloom.plugins.nat.policies import ways_of
-from ovnloom.plugins.nat.rules import OVN_FIPS, OvnFip, OvnSnatRule, RouterLBRule, kind_and_name
+from ovnloom.plugins.nat.rules import OVN_DNAT_RULES, OVN_FIPS, OvnDnatRule, OvnFip, OvnSnatRule, RouterLBRule, kind_and_name
 from ovnloom.sdk import ClusterConfig, View
 
 
@@ -31,6 +31,10 @@ def _limits(translation: Translation, view: View, cluster: ClusterConfig) -> Ite
     if isinstance(rule, OvnSnatRule):
         for address, fip in overriding_fips(translation, view, cluster).items():
             yield f"{address} leaves with the address of {kind_and_name(fip.rule)} instead"
+    for other in with_same_target(translation, OVN_DNAT_RULES, view, cluster) if isinstance(rule, OvnFip) else ():
+        if isinstance(other.rule, OvnDnatRule) and (there := other.external.lease.subnet) != translation.external.lease.subnet:
+            port, cause = f"{other.rule.spec.internal_port}/{other.rule.protocol}", kind_and_name(other.rule)
+            yield f"replies from port {port} leave through Subnet {there}, because of {cause}; forward to another port there"
     if isinstance(rule, OvnFip) and target.switch_rules:
         yield "the target is the Vip of a SwitchLBRule, so only its ports are forwarded, and ping gets no reply"
     if (isinstance(rule, RouterLBRule) or target.switch_rules) and translation.vpc == cluster.router:

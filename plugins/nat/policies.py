@@ -47,12 +47,12 @@ BLOCK = Priorities(
 # Where only routes are in the way, these stand for routes, and the Vpc's own policies come first.
 AFTER_POLICY_ROUTES = {
     REPLIES: Priorities(
-        reserve_priority("Logical_Router_Policy", 7, "as 29270, in a Vpc with policyRoutes and without gateways"),
-        reserve_priority("Logical_Router_Policy", 6, "as 29260, in a Vpc with policyRoutes and without gateways"),
+        reserve_priority("Logical_Router_Policy", 7, "after policyRoutes: replies from a forwarded port, where routes lead there"),
+        reserve_priority("Logical_Router_Policy", 6, "after policyRoutes: replies from a forwarded port to external hosts"),
     ),
     POD: Priorities(
-        reserve_priority("Logical_Router_Policy", 5, "as 29255, in a Vpc with policyRoutes and without gateways"),
-        reserve_priority("Logical_Router_Policy", 4, "as 29250, in a Vpc with policyRoutes and without gateways"),
+        reserve_priority("Logical_Router_Policy", 5, "after policyRoutes: from a pod with an OvnFip, where routes lead to its Subnet"),
+        reserve_priority("Logical_Router_Policy", 4, "after policyRoutes: the way out of a pod with an OvnFip"),
     ),
 }
 PAST_NAT_GATEWAYS = reserve_priority("Logical_Router_Policy", 3, "from pods with an external address to hosts in its Subnet, in other Vpcs")

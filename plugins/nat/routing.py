@@ -5,14 +5,13 @@ from __future__ import annotations
 import re
 from collections.abc import Iterator, Sequence
 from contextlib import suppress
-from dataclasses import replace
 from typing import NamedTuple
 
 import msgspec
 
 from ovnloom.plugins.nat.rules import parse_block
 from ovnloom.sdk import ClusterConfig, Fields, Kind, Object, Subnet, View, Vpc, VpcSpec, net
-from ovnloom.sdk.routes import ROUTED_VPCS, StaticRoute
+from ovnloom.sdk.routes import StaticRoute
 
 _NAMES_DESTINATION = re.compile(r"\.dst\s*==(?!\s*(0\.0\.0\.0|::)/0)")
 
@@ -41,7 +40,7 @@ def _gateways(plural: str, kind: str, *, namespaced: bool) -> Kind[Object]:
     return Kind("kubeovn.io", "v1", plural, kind, Object, namespaced=namespaced, optional=True, indexes=indexes)
 
 
-ROUTING_VPCS: Kind[RoutingVpc] = replace(ROUTED_VPCS, struct=RoutingVpc)  # type: ignore[arg-type]  # a kind with more fields
+ROUTING_VPCS: Kind[RoutingVpc] = Kind("kubeovn.io", "v1", "vpcs", "Vpc", RoutingVpc, namespaced=False)
 GATEWAYS = (
     _gateways("vpc-nat-gateways", "VpcNatGateway", namespaced=False),
     _gateways("vpc-egress-gateways", "VpcEgressGateway", namespaced=True),

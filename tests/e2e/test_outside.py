@@ -116,7 +116,7 @@ def test_annotations_of_pods_in_the_default_vpc(outside: Cluster, namespace: str
         )
         outside.eventually(lambda: answer(outside, f"{BY_NOTE}:{PORT}/hostname") == "reached", "the Pod at its address outside")
         seen = outside.pod(namespace, "seen")
-        asked = f"http://{BY_NOTE}:{PORT}/clientip"
+        asked = f"http://{FOR_ONE}:{PORT}/clientip"
         outside.eventually(lambda: outside.inside(seen, "curl", "-s", "-m", "5", asked).startswith(FROM_NOTE), "the Pod seen so")
     finally:
         outside.delete("pod", "reached", "seen", namespace=namespace)

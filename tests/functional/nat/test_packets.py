@@ -83,7 +83,7 @@ def pods(subnet: str) -> list[dict[str, Any]]:
     return [pod(name, "d", "node1", annotations={"ovn.kubernetes.io/logical_switch": subnet}) for name in ("web", "dns", "client")]
 
 
-async def check(site: Site) -> None:
+async def check(site: Site, *, default_vpc: bool = False) -> None:
     async with AsyncExitStack() as stack:
         for space in (*site.hosts.values(), site["web"], site["dns"]):
             await stack.enter_async_context(listening(space))
@@ -93,7 +93,7 @@ async def check(site: Site) -> None:
             assert await ask(host, WEB) == address
             for port in (53, 54):
                 assert (port, await ask(host, OTHERS, port=port)) == (port, address)
-        assert await ask(site["client"], WEB) == OTHERS, "pods ask each other's addresses outside, too"
+        assert await ask(site["client"], WEB) == (site.live.address("client") if default_vpc else OTHERS)
         assert await ask(site["client"], OTHERS, port=53) == site.live.address("client")
         assert await ask(site["web"], OTHERS, port=53) == site.live.address("web")
 
@@ -118,10 +118,10 @@ async def test_pods_of_the_default_vpc(site: Site) -> None:
     await site.live.apply(manifest("Vpc", "ovn-cluster", enableExternal=True))
     await site.live.apply(*pods("ovn-default"))
     await site.live.apply(*rules("ovn-default", "ovn-cluster", site.live.address("dns")))
-    await check(site)
+    await check(site, default_vpc=True)
     ovn = site.live.ovn
     await ovn.restart()
-    await check(site)
+    await check(site, default_vpc=True)
     await ovn.restart(rebuild=True)
     ovn.ovn.nbctl("--wait=hv", "sync")
-    await check(site)
+    await check(site, default_vpc=True)

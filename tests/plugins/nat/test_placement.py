@@ -7,6 +7,7 @@ from typing import Any
 import pytest
 
 from ovnloom.plugins.nat.model import OVN_EIPS
+from ovnloom.sdk.names import report_key
 from ovnloom.sdk.testing import FakeCluster, node, pod
 from tests.plugins.nat.test_rules import E1, NAT, dnat, fip, snat, status, why
 from tests.plugins.nat.words import eip, outside
@@ -36,6 +37,8 @@ def test_the_node_of_the_pod_answers_if_it_has_the_network(cluster: FakeCluster)
     assert "a gateway node has the address: node n2 is not in ProviderNetwork net1" in why(cluster, "g")
     cluster.apply(node("n2", "192.0.2.2", labels={"net1.provider-network.kubernetes.io/ready": "true"}))
     assert rows(cluster)["10.5.204.103"]["external_mac"] and not why(cluster, "g")
+    cluster.apply(node("n2", "192.0.2.2", annotations={report_key("net1", "no_carrier"): "true"}))
+    assert not rows(cluster)["10.5.204.103"]["external_mac"] and "has no carrier" in why(cluster, "g")
 
 
 def test_an_address_with_other_rules_is_on_the_gateway(cluster: FakeCluster) -> None:

@@ -101,6 +101,8 @@ def test_of_two_addresses_the_one_with_the_default_route_gets_the_replies(cluste
     cluster.apply(dnat("second", ipName="", vpc="blue", v4Ip=A))
     assert not cluster.failures and [leaves(cluster, to) for to in (FAR, "10.5.204.9")] == ["external", "external"]
     assert "replies leave through Subnet external, because of OvnDnatRule second" in note(cluster, "first")
+    cluster.apply(fip())
+    assert "replies from port 8080/tcp leave through Subnet public, because of OvnDnatRule first" in note(cluster, "f")
 
 
 def test_snat_for_a_private_network_leaves_other_traffic_of_the_default_vpc_alone(cluster: FakeCluster) -> None:
