@@ -23,7 +23,9 @@ class AppliedRule(Object):
     status: OvnDnatRuleStatus = OvnDnatRuleStatus()
 
 
-RULES = [Kind(one.group, one.version, one.plural, one.kind, AppliedRule, namespaced=False) for one in (OVN_FIPS, OVN_DNAT_RULES)]
+RULES = [
+    Kind(one.group, one.version, one.plural, one.kind, AppliedRule, namespaced=False, optional=True) for one in (OVN_FIPS, OVN_DNAT_RULES)
+]
 
 
 class NatAgent(Plugin):
