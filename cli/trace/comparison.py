@@ -7,6 +7,8 @@ from dataclasses import dataclass, field, replace
 from functools import lru_cache
 from itertools import zip_longest
 
+from msgspec import structs
+
 from ovnloom.cli.trace.ends import TraceRequest
 from ovnloom.cli.trace.journey import AskPlugins, Choice, Journey, Outcome, Passage, alternatives, travel
 from ovnloom.cli.trace.question import ON_GATEWAY, Resolver
@@ -186,7 +188,7 @@ class Tracer:
         return asked
 
     def _by_each_next_hop(self, packet: Packet, way: PacketPath) -> list[PacketPath]:
-        return [self._follow(replace(packet, next_hop=hop), way.backend) for hop in way.next_hops]
+        return [self._follow(structs.replace(packet, next_hop=hop), way.backend) for hop in way.next_hops]
 
     async def _receiver_probes(self, packet: Packet, way: PacketPath) -> list[Probe]:
         """One for the node at the end of *way*, unless that is the sender's."""

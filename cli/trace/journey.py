@@ -6,9 +6,11 @@ OVN and the nodes are followed by their desired state, pods and kube-proxy by wh
 from __future__ import annotations
 
 from collections.abc import Callable
-from dataclasses import dataclass, field, replace
+from dataclasses import dataclass, field
 from functools import partial
 from typing import NamedTuple, TypeAlias
+
+from msgspec.structs import replace
 
 from ovnloom.cli.trace.kernel import Kernel
 from ovnloom.cli.trace.question import Question, Resolver

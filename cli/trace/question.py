@@ -103,8 +103,10 @@ class Resolver:
     def entering(self, port: Port, flow: Flow, node: str = "", gateway: Address | None = None) -> Packet:
         """*flow* as a frame from *port*. A node says its name and the *gateway* of its route."""
         gateway = gateway or self._gateway_of(port, flow.dst)
-        packet = Packet(flow.src, flow.dst, flow.protocol, flow.port, flow.source_port, port.name, gateway=gateway)
-        return framed(self.network, replace(packet, node=node or self.node_of(port)))
+        node = node or self.node_of(port)
+        return framed(
+            self.network, Packet(flow.src, flow.dst, flow.protocol, flow.port, flow.source_port, port.name, node=node, gateway=gateway)
+        )
 
     @cached_property
     def placement(self) -> Placement:

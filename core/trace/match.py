@@ -152,9 +152,15 @@ class _Parser:
             raise Unreadable("&& and || need parentheses between them")
         if len(parts) == 1:
             return parts[0]
-        if (operators == {"||"}) != negated:  # De Morgan
-            return lambda f, n: any(part(f, n) for part in parts)
-        return lambda f, n: all(part(f, n) for part in parts)
+        deciding = (operators == {"||"}) != negated  # De Morgan
+
+        def test(fields: Fields, names: Names) -> bool:
+            for part in parts:
+                if part(fields, names) == deciding:
+                    return deciding
+            return not deciding
+
+        return test
 
     def term(self, *, negated: bool, depth: int) -> Test:
         if depth > MAX_NESTING:

@@ -7,10 +7,13 @@ both sides are told; the first step that stops it decides. A request leaves entr
 from __future__ import annotations
 
 from collections.abc import Iterable, Mapping, Sequence
-from dataclasses import dataclass, field, replace
+from dataclasses import dataclass, field
 from enum import Enum
 from functools import lru_cache
 from typing import TypeVar
+
+from msgspec import Struct
+from msgspec.structs import replace
 
 from ovnloom.core.net import Address
 from ovnloom.core.trace.conntrack import Connections, Flow, State, Zone
@@ -67,8 +70,7 @@ class Stage(Enum):
     INGRESS = "ingress"
 
 
-@dataclass(frozen=True, slots=True)
-class Packet:
+class Packet(Struct, frozen=True):  # copied at each step, which is slow for a dataclass
     """The first of a connection, or the *reply* to that. *inport*, *outport* as far as they are known. ``icmp`` is an echo.
 
     *residents* are the ports on the *node* where it is. *next_hop* is taken if a router has the choice; else *turn* counts the choices off.

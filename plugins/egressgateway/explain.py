@@ -6,7 +6,7 @@ from collections.abc import Iterator
 from dataclasses import replace
 
 from ovnloom.plugins.egressgateway.decision import Setup, decide
-from ovnloom.plugins.egressgateway.model import GATEWAYS, parse_block
+from ovnloom.plugins.egressgateway.model import GATEWAYS, VpcEgressGateway, parse_block
 from ovnloom.plugins.egressgateway.replicas import Replica, active_replicas, replicas_of
 from ovnloom.plugins.egressgateway.statuses import no_replica_message
 from ovnloom.plugins.egressgateway.tenancy import selects_namespace
@@ -41,7 +41,7 @@ def of_pod(pod: Pod, view: View, cluster: ClusterConfig) -> Iterator[str]:
 
 def hop(packet: Arrival, view: View, cluster: ClusterConfig) -> Iterator[Hop]:
     """What a replica does with a packet that passes it."""
-    for gateway in () if packet.node else view.list(GATEWAYS):
+    for gateway in _candidates(packet, view):
         if (setup := decide(gateway, view, cluster).setup) is None:
             continue
         replicas = replicas_of(setup, view, cluster)
@@ -53,6 +53,15 @@ def hop(packet: Arrival, view: View, cluster: ClusterConfig) -> Iterator[Hop]:
             is_its_own = str(packet.destination) in (*replica.internal.addresses, *replica.external.addresses)
             if packet.port_name in (replica.internal.port, replica.external.port) and not is_its_own:
                 yield _passed_on(packet, setup, replica, view)
+
+
+def _candidates(packet: Arrival, view: View) -> Iterator[VpcEgressGateway]:
+    """The gateways that *packet* may pass, without the cost of deciding each."""
+    lease = view.lease(packet.port_name)
+    for gateway in () if packet.node else view.list(GATEWAYS):
+        policies = (policy for version in (gateway, gateway.last_valid) if version for policy in version.spec.policies)
+        if lease.owner.namespace == gateway.metadata.namespace if lease else not all(policy.snat for policy in policies):
+            yield gateway
 
 
 def _passed_on(packet: Arrival, setup: Setup, replica: Replica, view: View) -> Hop:

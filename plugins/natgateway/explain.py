@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Container, Iterator, Sequence
 from dataclasses import replace
 
 from ovnloom.plugins.natgateway import qos
@@ -12,7 +12,7 @@ from ovnloom.plugins.natgateway.model import EIPS, EXTERNAL, GATEWAY_OF_POD, GAT
 from ovnloom.plugins.natgateway.pod_configs import rule_entry
 from ovnloom.plugins.natgateway.replicas import Replica, replicas_of
 from ovnloom.plugins.natgateway.rules import RULES, IptablesSnatRule, NatMapping, Rule, in_effect, kind_and_name, rules_of_gateway
-from ovnloom.sdk import Arrival, ClusterConfig, Hop, Pod, View, net
+from ovnloom.sdk import PODS, Arrival, ClusterConfig, Hop, Pod, View, net
 from ovnloom.sdk.names import in_ovn
 
 
@@ -72,14 +72,19 @@ def of_pod(pod: Pod, view: View, cluster: ClusterConfig) -> Iterator[str]:
 
 def hop(packet: Arrival, view: View, cluster: ClusterConfig, *, filtered: bool) -> Hop | None:
     """What a gateway does with a packet that reaches its Pod, or that comes from outside for one of its EIPs."""
-    for gateway, replicas in () if packet.node else _gateways(view, cluster):
+    if packet.node:
+        return None
+    lease, destination = view.lease(packet.port_name), str(packet.destination)
+    pod = view.get(PODS, lease.owner.name, lease.owner.namespace) if lease else None
+    holders = {eip.gateway for eip in view.list(EIPS) if destination in eip.addresses} if pod is None else set()
+    for gateway, replicas in _gateways(view, cluster, {pod.metadata.annotations.get(GATEWAY_OF_POD, "")} if pod else holders):
         replica = next((one for one in replicas if one.lease and one.lease.port == packet.port_name), None)
         from_vpc = replica is not None
         if from_vpc and any(block.contains(packet.destination) for block in gateway.lan.blocks):
             continue
         if not from_vpc and packet.port_name and not any(_external_port(gateway, one, view) == packet.port_name for one in replicas):
             continue
-        has_address = any(str(packet.destination) in eip.addresses for eip in view.select(EIPS, "gateway", gateway.name))
+        has_address = any(destination in eip.addresses for eip in view.select(EIPS, "gateway", gateway.name))
         if not from_vpc and not has_address:
             continue
         if not replicas:
@@ -122,9 +127,9 @@ def _inbound(packet: Arrival, replica: Replica, tables: NatTables, rules: dict[s
     return Hop(f"{by}: {rules[name]} sends it on to {target}, from {source}", sent=sent)
 
 
-def _gateways(view: View, cluster: ClusterConfig) -> Iterator[tuple[Gateway, Sequence[Replica]]]:
+def _gateways(view: View, cluster: ClusterConfig, names: Container[str] | None = None) -> Iterator[tuple[Gateway, Sequence[Replica]]]:
     for obj in view.list(GATEWAYS):
-        if gateway := resolve(obj, view, cluster).gateway:
+        if (names is None or obj.metadata.name in names) and (gateway := resolve(obj, view, cluster).gateway):
             yield gateway, replicas_of(gateway, view)
 
 
