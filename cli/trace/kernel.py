@@ -84,7 +84,7 @@ class Kernel:
         """Who gives a new connection another destination: a rule of a plugin, a host port, or kube-proxy."""
         flow = packet.flow
         arrival = Arrival(flow.src, flow.dst, flow.protocol, flow.port, self._resolver.port_of_node(self._node), self._node)
-        if packet.incoming and (decided := self._decided("prerouting", packet)) and decided[0].verb != "accept":
+        if (decided := self._decided("prerouting" if packet.incoming else "output", packet)) and decided[0].verb != "accept":
             action, rule = decided
             sent = replace(arrival, destination=action.address or flow.dst, port=next(iter(action.ports), flow.port))
             return Hop(f"node {self._node}: {rule}", dropped=action.address is None, sent=sent)

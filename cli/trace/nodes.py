@@ -16,7 +16,7 @@ from ovnloom.core.kube.resource import Object
 from ovnloom.core.names import in_ovn, port_of
 from ovnloom.core.plugins import PluginSet, about_attachment
 from ovnloom.core.trace.host import Host
-from ovnloom.core.view import NotWatched, View
+from ovnloom.core.view import NotWatched, OwnStructs, View
 
 
 class Nodes:
@@ -59,7 +59,7 @@ class Nodes:
         return list(self._ask("pod_routes", **about_attachment(pod, provider), interface=interface))
 
     def _ask(self, hook: str, **arguments: Any) -> Iterator[Any]:
-        for outcome in self._plugins.fan_out(hook, view=View(self._caches), **arguments):
+        for outcome in self._plugins.fan_out(hook, view=OwnStructs(View(self._caches), self._caches), **arguments):
             if outcome.error and not isinstance(outcome.error, NotWatched):
                 self.failures[f"what plugin {outcome.plugin.name} does on nodes is left out: {outcome.error}"] = None
             yield from outcome.result or ()

@@ -76,7 +76,7 @@ class Values(NamedTuple):
     masked: tuple[tuple[int, int], ...]
 
     def hold(self, value: int) -> bool:
-        return value in self.plain or any(value & mask == want for want, mask in self.masked)
+        return value in self.plain or (bool(self.masked) and any(value & mask == want for want, mask in self.masked))
 
 
 class Names:
@@ -262,7 +262,7 @@ def _comparison(field: str, sign: str, constants: list[str], negated: bool) -> T
         value = fields.get(field)
         if not isinstance(value, int):
             return False
-        return (values.hold(value) or any(names.addresses(constant, width).hold(value) for constant in sets)) == equal
+        return (values.hold(value) or (bool(sets) and any(names.addresses(name, width).hold(value) for name in sets))) == equal
 
     return test
 

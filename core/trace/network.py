@@ -9,7 +9,7 @@ import re
 from collections import defaultdict
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
-from functools import cached_property
+from functools import cached_property, lru_cache
 from typing import TypeAlias
 
 from ovnloom.core import net
@@ -80,7 +80,7 @@ class Port:
 
 @dataclass(frozen=True, slots=True)
 class Balancer:
-    """*template*: who answers differs by chassis; *fronts* are those of one of them."""
+    """*template*: who answers differs by chassis; *fronts* are those of one of them. One with port 0 stands for its whole address."""
 
     protocol: str
     fronts: Mapping[Socket, tuple[tuple[Socket, ...], Cause]]
@@ -121,7 +121,10 @@ class Switch:
 
 @dataclass(frozen=True, slots=True)
 class RouterPort:
-    """*networks*: the port's own address in each, and the block. *chassis*: the active one, if it is a gateway port."""
+    """*networks*: the port's own address in each, and the block. *chassis*: the active one, if it is a gateway port.
+
+    *peer*: the port of another router that it is connected to.
+    """
 
     name: str
     router: str
@@ -129,6 +132,10 @@ class RouterPort:
     networks: tuple[tuple[Address, Network], ...]
     table: str = MAIN
     chassis: str = ""
+    peer: str = ""
+
+    def has(self, address: Address) -> bool:
+        return any(own == address for own, _ in self.networks)
 
     def reaches(self, address: Address) -> bool:
         return any(block.contains(address) for _, block in self.networks)
@@ -236,16 +243,22 @@ class LogicalNetwork:
 
     def answering(self, switch: Switch, address: Address) -> Port | None:
         """The port of *switch* that leads to a router which has *address*, or balances or translates it there."""
-        for port in switch.to_routers:
-            if address in port.proxied:
-                return port
-            if (peer := self.router_ports.get(port.peer)) and peer.reaches(address):
+        return self._answering.get((switch.name, address))
+
+    @cached_property
+    def _answering(self) -> Mapping[tuple[str, Address], Port]:
+        ports: dict[tuple[str, Address], Port] = {}
+        for port in self._peers.values():
+            addresses = list(port.proxied)
+            if peer := self.router_ports.get(port.peer):
                 router = self.routers[peer.router]
                 balanced = (front for balancer in router.balancers for front, _ in balancer.fronts)
-                known = (*(own for own, _ in peer.networks), *(one.outer for one in router.translations))
-                if address in known or address in balanced:
-                    return port
-        return None
+                addresses += filter(
+                    peer.reaches, (*(own for own, _ in peer.networks), *(one.outer for one in router.translations), *balanced)
+                )
+            for address in addresses:
+                ports.setdefault((port.switch, address), port)
+        return ports
 
     def way_in(self, address: Address) -> Port | None:
         """The port by which hosts of a physical network reach *address*, if a router answers for it there."""
@@ -263,9 +276,9 @@ class LogicalNetwork:
                 by_address[address].append(port)
         return dict(by_address)
 
-    def balancers(self, switch: Switch, chassis: str) -> Iterator[Balancer]:
-        """Those of *switch*, as packets meet them that come from ports on *chassis*."""
-        for balancer in switch.balancers:
+    def balancers(self, switch: Switch, chassis: str, address: Address) -> Iterator[Balancer]:
+        """Those of *switch* that may have *address*, as packets meet them that come from ports on *chassis*."""
+        for balancer in switch.balancers if self.is_balanced(address) else ():
             if not balancer.template:
                 yield balancer
                 continue
@@ -355,7 +368,7 @@ class LogicalNetwork:
             mac = self._macs.get(key.key) or str(row.columns.get("mac", ""))
             networks = tuple(_interface(str(text)) for text in self._elements(key, "networks"))
             table = self._columns(key, row, "options").get("route_table", MAIN)
-            made = RouterPort(key.key, router.name, mac, networks, table, active.get(key.key, ""))
+            made = RouterPort(key.key, router.name, mac, networks, table, active.get(key.key, ""), _text(row.columns.get("peer")))
             router.ports[key.key] = self.router_ports[key.key] = made
 
     def _share(self) -> None:
@@ -521,6 +534,7 @@ def _interface(text: str) -> tuple[Address, Network]:
     return net.address(text.partition("/")[0]), net.network(text)
 
 
+@lru_cache(4096)
 def read_block(text: str) -> Network:
     """A block, or an address as one."""
     return net.network(text if "/" in text else f"{text}/{128 if ':' in text else 32}")

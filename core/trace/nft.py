@@ -50,6 +50,8 @@ def action_of(rule: str, packet: Passing, sets: Mapping[str, Sequence[Network]],
     words = list(_tokens(rule))
     try:
         while words:
+            if words[0] in ("snat", "dnat") and _FAMILIES.get(words[1]) not in (None, packet.flow.src.version):
+                return None
             if action := _action(words, packet.flow):
                 return action
             if (test := _selector(words, packet, sets, local)) is None:

@@ -344,7 +344,8 @@ class _Walk:
             return port
         met = self._rules(switch, FROM)
         self._mark(switch, FROM)
-        if self.packet.state is State.NEW and not self._balanced_by(self.network.balancers(switch, self._chassis), switch.name):
+        balancers = self.network.balancers(switch, self._chassis, received.dst)
+        if self.packet.state is State.NEW and not self._balanced_by(balancers, switch.name):
             return None
         if self.packet.dst != received.dst and self.packet.src == self.packet.dst:
             assert self.way.front is not None
@@ -468,21 +469,25 @@ class _Walk:
 
     def _balanced_by(self, balancers: Iterable[Balancer], place: str) -> bool:
         """Puts the backend's address into the packet; false if there is none."""
-        front = self.packet.dst, self.packet.port
-        for balancer in balancers:
-            if balancer.protocol != self.packet.protocol or front not in balancer.fronts:
-                continue
+        asked, whole = (self.packet.dst, self.packet.port), (self.packet.dst, 0)
+        fitting = [
+            (front, balancer)
+            for balancer in balancers
+            for front in (asked, whole)
+            if front in balancer.fronts and (front == whole or balancer.protocol == self.packet.protocol)
+        ]
+        for front, balancer in sorted(fitting, key=lambda pair: pair[0] == whole)[:1]:
             backends, cause = balancer.fronts[front]
             if not backends:
                 verdict = Verdict.REJECTED if balancer.reject else Verdict.DROPPED
                 self.stop(Stage.BALANCE, place, verdict, cause, "there is no endpoint")
                 return False
             chosen = self._choose(backends, self.backend)
-            self.stop(Stage.BALANCE, place, Verdict.ALLOWED, cause, f"to {socket(*chosen)}, one of {len(backends)}")
+            target = socket(*chosen) if chosen[1] else chosen[0]
+            self.stop(Stage.BALANCE, place, Verdict.ALLOWED, cause, f"to {target}, one of {len(backends)}")
             seen = next((address for address in balancer.loopback if address.version == front[0].version), front[0])
             self.way.front, self.way.backend, self.way.backends, self.way.by_chassis = seen, chosen, backends, balancer.template
-            self.packet = replace(self.packet, dst=chosen[0], port=chosen[1])
-            break
+            self.packet = replace(self.packet, dst=chosen[0], port=chosen[1] or self.packet.port)
         return True
 
     # routers
@@ -499,7 +504,7 @@ class _Walk:
         if not self._let_in(router, entry) or self._is_for(router):
             return None
         out, self.hop = self._route(router, entry)
-        if out is None:
+        if out is None or self.hop is None:
             return None
         self.way.router_ports.setdefault(out.name, len(self.way.steps))
         dst = self.packet.dst
@@ -515,6 +520,11 @@ class _Walk:
         self._let_out(router, entry, out)
         if any(self._is_here(one, out) for one in known):
             return self.routed(router, out)
+        if peer := self.network.router_ports.get(out.peer):
+            if peer.has(self.hop):
+                return self.routed(self.network.routers[peer.router], peer)
+            self.stop(Stage.ROUTE, router.name, Verdict.NOBODY, note=f"{self.hop} is not the address of {peer.name}")
+            return None
         behind = self.network.behind(out.name)
         if behind is None:
             self.stop(Stage.ROUTE, router.name, Verdict.UNKNOWN, note=f"what is behind {out.name} is not followed")
@@ -525,7 +535,7 @@ class _Walk:
     def _is_for(self, router: Router) -> bool:
         """Whether the packet ends at an address of *router*. One that stands for pods is the router's for pings only."""
         dst, is_ping = self.packet.dst, self.packet.protocol == "icmp" and not self.packet.reply
-        own = next((port for port in router.ports.values() if any(address == dst for address, _ in port.networks)), None)
+        own = next((port for port in router.ports.values() if port.has(dst)), None)
         if own is None or (not is_ping and any(one.outer == dst for one in router.translations)):
             return False
         self.way.port, self.way.last = own.name, self.packet
@@ -622,6 +632,9 @@ class _Walk:
         out, cause = routes[hop]
         if out is None:
             self.stop(Stage.ROUTE, router.name, Verdict.NO_ROUTE, cause, f"{hop} is in no network of the router")
+            return None, None
+        if out.has(hop) and hop != self.packet.dst:
+            self.stop(Stage.ROUTE, router.name, Verdict.NO_ROUTE, cause, "its route leads to the router itself")
             return None, None
         self.stop(Stage.ROUTE, router.name, Verdict.ALLOWED, cause, f"by {hop}" if hop != self.packet.dst else f"by {out.name}")
         return out, hop
