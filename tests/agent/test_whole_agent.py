@@ -114,6 +114,8 @@ async def test_a_node_says_how_it_is_in_physical_networks(a_node: Node, api: Api
     missing = {"far err_mesg": "the node has no NIC eth7; NICs that are not in an Open vSwitch bridge: wire"}
     ready = {"office ready": "true", "office interface": "eth1", "office mtu": "1600"}
     async with daemon(a_node, api, tmp_path) as agent:
+        await asyncio.wait_for(agent.objects.wait_until(lambda: said(agent) == missing | ready | {"office no_carrier": "true"}), PATIENCE)
+        sh("ip", "link", "set", "wire", "up")
         await asyncio.wait_for(agent.objects.wait_until(lambda: said(agent) == missing | ready), PATIENCE)
         assert "192.0.2.1/24" in sh("ip", "address", "show", "dev", "br-office")
         await asyncio.to_thread(api.request, "DELETE", f"{path}/office")
