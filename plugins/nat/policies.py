@@ -47,15 +47,15 @@ BLOCK = Priorities(
 # Where only routes are in the way, these stand for routes, and the Vpc's own policies come first.
 AFTER_POLICY_ROUTES = {
     REPLIES: Priorities(
-        reserve_priority("Logical_Router_Policy", 7, "after policyRoutes: replies from a forwarded port, where routes lead there"),
-        reserve_priority("Logical_Router_Policy", 6, "after policyRoutes: replies from a forwarded port to external hosts"),
+        reserve_priority("Logical_Router_Policy", 8, "after policyRoutes: replies from a forwarded port, where routes lead there"),
+        reserve_priority("Logical_Router_Policy", 7, "after policyRoutes: replies from a forwarded port to external hosts"),
     ),
     POD: Priorities(
-        reserve_priority("Logical_Router_Policy", 5, "after policyRoutes: from a pod with an OvnFip, where routes lead to its Subnet"),
-        reserve_priority("Logical_Router_Policy", 4, "after policyRoutes: the way out of a pod with an OvnFip"),
+        reserve_priority("Logical_Router_Policy", 6, "after policyRoutes: from a pod with an OvnFip, where routes lead to its Subnet"),
+        reserve_priority("Logical_Router_Policy", 5, "after policyRoutes: the way out of a pod with an OvnFip"),
     ),
 }
-PAST_NAT_GATEWAYS = reserve_priority("Logical_Router_Policy", 3, "from pods with an external address to hosts in its Subnet, in other Vpcs")
+PAST_NAT_GATEWAYS = reserve_priority("Logical_Router_Policy", 4, "from pods with an external address to hosts in its Subnet, in other Vpcs")
 
 
 class Traffic(NamedTuple):

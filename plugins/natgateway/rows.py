@@ -15,7 +15,7 @@ from ovnloom.sdk.routes import StaticRoute, static_routes
 
 TO_GATEWAY = reserve_priority("Logical_Router_Policy", 29200, "to the active Pod of a NAT gateway")
 NO_GATEWAY = reserve_priority("Logical_Router_Policy", 29190, "what has to pass a NAT gateway that has no Pod")
-VIA_GATEWAY = reserve_priority("Logical_Router_Policy", 1, "by a NAT gateway to an external Subnet that the router is in")
+VIA_GATEWAY = reserve_priority("Logical_Router_Policy", 3, "by a NAT gateway to an external Subnet that the router is in")
 WITNESSES = 2
 MONITOR_NETWORK = "169.254.0.1/30"  # a router port needs one; nothing is connected to it
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import replace
 
-from ovnloom.plugins.vpc import bfd, default_gateway, explain, external, model, peerings, ports, rows
+from ovnloom.plugins.vpc import bfd, default_gateway, explain, external, model, peerings, ports, rows, source_routes
 from ovnloom.plugins.vpc.external import ExternalPort
 from ovnloom.plugins.vpc.fields import FIELDS
 from ovnloom.plugins.vpc.ineffective import ineffective_fields, unmet_references
@@ -24,7 +24,6 @@ from ovnloom.sdk import (
     ManagedObject,
     Object,
     Plugin,
-    Row,
     RowKey,
     Subnet,
     View,
@@ -33,6 +32,8 @@ from ovnloom.sdk import (
     hookimpl,
     key_of,
 )
+from ovnloom.sdk.names import in_ovn
+from ovnloom.sdk.replies import return_paths
 
 UNMANAGED = f"the label {model.UNMANAGED_ROUTER_LABEL} leaves it to another program; remove the label to let ovnloom manage it"
 
@@ -41,6 +42,7 @@ class VpcPlugin(Plugin):
     name, if_unsupported = "vpc", FIELDS
     supported_fields = (f"Node.label {external.GATEWAY_LABEL}",)
     cluster_object = True
+    _last_checked: tuple[Vpc | None, str] = None, ""  # with its first error: each Subnet of a new Vpc asks
 
     @hookimpl
     def resource_kinds(self) -> Iterable[Kind[Object]]:
@@ -78,6 +80,8 @@ class VpcPlugin(Plugin):
         elif isinstance(obj, ConfigMap) and obj.metadata.name == default_gateway.CONFIG_MAP_NAME:
             gateways = frozenset(node.metadata.name for node in external.gateway_candidates(view, default_gateway.parse(obj.data)))
             yield from default_gateway.generated_network(obj, self.cluster, gateways, view)
+        elif isinstance(obj, Subnet) and (message := self._why_no_router(obj, view)):
+            raise Invalid(message, reason=SUBNETS.invalid_reason)
         elif isinstance(obj, Vpc) and not obj.is_unmanaged:
             subnets = list(view.select(SUBNETS, "vpc", obj.metadata.name))
             if obj.metadata.deletion_timestamp:
@@ -86,7 +90,6 @@ class VpcPlugin(Plugin):
                 if errors := self._problems(obj):  # it is not validated any more
                     raise Invalid(errors[0], reason=VPCS.invalid_reason)
             list(unmet_references(obj, subnets, self.cluster, view))  # so that the status is computed again when what this reads changes
-            is_default = obj.metadata.name == self.cluster.router
             yield Finalizer(key_of(VPCS, obj))
             obj = peerings.without_link_local(obj, view)
             external_ports = external.ports_of(obj, self.cluster, view)
@@ -94,10 +97,7 @@ class VpcPlugin(Plugin):
                 subnet.on_router and not subnet.routed_by_vpc for subnet in subnets
             )
             yield rows.router(obj, has_external_neighbours=has_external_neighbours)
-            yield from self._routes(obj, subnets, external_ports, is_default, view)
-            # the plugin underlay adds the routes to these
-            underlay_gateways = [subnet.spec.gateway for subnet in subnets if subnet.on_router and not subnet.routed_by_vpc]
-            yield from rows.policies(obj, set(",".join(underlay_gateways).split(",")))
+            yield from self._routing(obj, subnets, external_ports, view)
             yield from peerings.router_ports(obj, view)
             yield from peerings.policies(obj, subnets)
             for external_port in external_ports:
@@ -149,23 +149,48 @@ class VpcPlugin(Plugin):
         if isinstance(obj, Vpc) and (subnets := model.subnets_of(obj)):
             yield model.in_use_message(obj, subnets)
 
-    def _routes(
-        self, vpc: Vpc, subnets: Sequence[Subnet], external_ports: Sequence[ExternalPort], is_default: bool, view: View
-    ) -> Iterable[Row]:
+    def _routing(self, vpc: Vpc, subnets: Sequence[Subnet], external_ports: Sequence[ExternalPort], view: View) -> Iterable[Contribution]:
+        """Static routes, policies, and the BFD sessions of both."""
+        name, is_default = vpc.metadata.name, vpc.metadata.name == self.cluster.router
         join = view.applied_subnet(self.cluster.node_switch) if is_default else None
         requested = {route.next_hop_ip: bfd.session(route.next_hop_ip, external_ports) for route in vpc.spec.static_routes if route.bfd_id}
         sessions = {hop: session for hop, session in requested.items() if session}
         yield from (*sessions.values(), *bfd.gateway_sessions(vpc, external_ports))
-        yield from rows.routes(vpc, join, {subnet.spec.route_table for subnet in subnets}, {hop: row.key for hop, row in sessions.items()})
-        if is_default:
-            return
+        tables = {subnet.spec.route_table for subnet in subnets}
+        routes = list(rows.routes(vpc, join, tables, {hop: row.key for hop, row in sessions.items()}))
         routed = [applied for subnet in subnets if subnet.on_router and (applied := view.applied_subnet(subnet.metadata.name))]
-        ecmp_rows = {subnet.metadata.name: list(bfd.ecmp_routes(vpc, subnet, external_ports, view)) for subnet in routed}
-        yield from (row for subnet_rows in ecmp_rows.values() for row in subnet_rows)
         connected = [external_port.subnet for external_port in external_ports if external.gateways(external_port, view)]
-        networks = [block for subnet in (*routed, *connected) for block in subnet.blocks]
-        without_ecmp = [subnet for subnet in routed if not ecmp_rows[subnet.metadata.name]]
-        yield from rows.routes_to_gateways(vpc, without_ecmp, [*networks, *peerings.networks(vpc)])
+        networks = [*(block for subnet in (*routed, *connected) for block in subnet.blocks), *peerings.networks(vpc)]
+        if not is_default:
+            ecmp_rows = {subnet.metadata.name: list(bfd.ecmp_routes(vpc, subnet, external_ports, view)) for subnet in routed}
+            yield from (row for subnet_rows in ecmp_rows.values() for row in subnet_rows if row.table == "BFD")
+            routes += (row for subnet_rows in ecmp_rows.values() for row in subnet_rows if row.table != "BFD")
+            routes += rows.routes_to_gateways(vpc, [subnet for subnet in routed if not ecmp_rows[subnet.metadata.name]], networks)
+        routing = source_routes.Routing(routes, networks)
+        yield from routing.routes
+        yield from routing.policies(name, routed)
+        own_addresses = [gateway for subnet in routed if subnet.routed_by_vpc for gateway in subnet.spec.gateway.split(",")]
+        own_addresses += (str(side.address) for peering in vpc.spec.vpc_peerings for side in peerings.local_addresses(peering))
+        yield from rows.dead_ends(name, routing.without_default_route(), own_addresses)
+        yield from rows.policies(vpc, source_routes.CHAIN if routing.hiding else "")
+        rerouted = [hop for policy in vpc.spec.policy_routes if policy.action == "reroute" for hop in policy.next_hops]
+        # the plugin underlay adds the routes to these
+        underlay = {hop for subnet in subnets if subnet.on_router and not subnet.routed_by_vpc for hop in subnet.spec.gateway.split(",")}
+        yield from rows.host_routes(name, (*rerouted, *(route.next_hop for route in routing.hiding)), underlay)
+        if rerouted:
+            yield from return_paths(subnets, view, self.cluster)
+
+    def _why_no_router(self, subnet: Subnet, view: View) -> str:
+        """Why the Vpc of *subnet* was never applied; empty if it was, or is about to be."""
+        name = subnet.spec.vpc or self.cluster.router
+        if subnet.metadata.deletion_timestamp or not in_ovn(subnet.spec.provider) or view.row_uuid(RowKey("Logical_Router", name)):
+            return ""
+        vpc = view.get(VPCS, name)
+        if vpc is not self._last_checked[0]:
+            errors = (*self._problems(vpc), *self.unsupported.refused(vpc)) if vpc and not vpc.is_unmanaged else ()
+            self._last_checked = vpc, next((message for message in errors if not isinstance(message, Warn)), "")
+        error = self._last_checked[1]
+        return error and f"spec.vpc: Vpc {name} is invalid and has no router, so the Subnet waits; correct that Vpc: {error}"
 
     @staticmethod
     def _problems(vpc: Vpc) -> list[str]:

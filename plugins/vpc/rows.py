@@ -67,27 +67,34 @@ def routes_to_gateways(vpc: Vpc, subnets: Iterable[Subnet], port_networks: Seque
         lengths |= {prefix for family, prefix in port_prefix_lengths if family == version}
         if min(lengths, default=0) >= max(block.prefix for block, _ in gateways):
             by_source = {block_of(route.cidr) for route in routes_in_table if ROUTE_POLICIES[route.policy] == "src-ip"}
-            yield from (_route(name, "src-ip", str(block), gateway, table) for block, gateway in gateways if block not in by_source)
+            unrouted = ((block, gateway) for block, gateway in gateways if not any(source.covers(block) for source in by_source))
+            yield from (_route(name, "src-ip", str(block), gateway, table) for block, gateway in unrouted)
         elif not any(destination(route.cidr) == DEFAULT_ROUTES[version] and route.next_hop_ip in connected for route in routes_in_table):
             yield _route(name, "dst-ip", DEFAULT_ROUTES[version], gateways[0][1], table)
 
 
-def policies(vpc: Vpc, hops_with_host_route: Container[str] = ()) -> Iterator[Row]:
-    """The rows for ``spec.policyRoutes``. *hops_with_host_route* are IPv6 gateways to which another plugin adds a route."""
-    name = vpc.metadata.name
+def dead_ends(router: str, tables: Iterable[tuple[str, int]], own_addresses: Sequence[str]) -> Iterator[Row]:
+    """For each table and family, a default route to one of the router's *own_addresses*. It only lets policies see the packets."""
+    for table, version in sorted(tables):
+        if hop := next((own for own in own_addresses if own and address(own).version == version), ""):
+            yield _route(router, "dst-ip", DEFAULT_ROUTES[version], hop, table)
+
+
+def policies(vpc: Vpc, chain_of_routes: str = "") -> Iterator[Row]:
+    """The rows for ``spec.policyRoutes``. ``allow`` leaves a packet to the routes, of which some may be in *chain_of_routes*."""
     for policy in vpc.spec.policy_routes:
         columns: dict[str, Value] = {"priority": policy.priority, "match": policy.match, "action": policy.action}
         if policy.action == "reroute":
-            hops = tuple(str(address(hop)) for hop in policy.next_hops)
-            columns["nexthops"] = hops
-            yield from host_routes(name, (hop for hop in hops if hop not in hops_with_host_route))
-        yield Row("Logical_Router_Policy", columns, ParentColumn(RowKey("Logical_Router", name), "policies"))
+            columns["nexthops"] = tuple(str(address(hop)) for hop in policy.next_hops)
+        elif policy.action == "allow" and chain_of_routes:
+            columns |= {"action": "jump", "jump_chain": chain_of_routes}
+        yield Row("Logical_Router_Policy", columns, ParentColumn(RowKey("Logical_Router", vpc.metadata.name), "policies"))
 
 
-def host_routes(router: str, next_hops: Iterable[str]) -> Iterator[Row]:
+def host_routes(router: str, next_hops: Iterable[str], except_to: Container[str] = ()) -> Iterator[Row]:
     """A route to each IPv6 next hop of a policy. Without one, OVN 25.03 sends its neighbour solicitations to the wrong multicast group."""
-    hops = (str(address(hop)) for hop in next_hops if ":" in hop)
-    return (_route(router, "dst-ip", f"{hop}/128", hop) for hop in hops)
+    hops = dict.fromkeys(str(address(hop)) for hop in next_hops if ":" in hop)
+    return (_route(router, "dst-ip", f"{hop}/128", hop) for hop in hops if hop not in except_to)
 
 
 def _route(

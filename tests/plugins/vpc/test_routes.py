@@ -9,6 +9,7 @@ import pytest
 
 from ovnloom.core.testing import FakeCluster
 from ovnloom.plugins.vpc.model import VPCS, destination
+from ovnloom.sdk import SUBNETS
 
 SUBNET = {
     "apiVersion": "kubeovn.io/v1",
@@ -163,6 +164,56 @@ def test_a_larger_subnet_is_reached_from_a_smaller_one(world: FakeCluster) -> No
 def test_a_source_route_of_an_author_replaces_that_to_the_gateway(world: FakeCluster) -> None:
     world.apply(vpc(staticRoutes=[route("10.1.0.0/24", "10.1.0.8") | {"policy": "policySrc"}]), SUBNET)
     assert ways(world) == {"src-ip 10.1.0.0/24 10.1.0.8", "src-ip fd01::/112 fd01::1"}
+
+
+def by_source(cidr: str, hop: str, table: str = "") -> dict[str, str]:
+    return route(cidr, hop) | {"policy": "policySrc", "routeTable": table}
+
+
+def test_a_source_route_for_several_subnets_replaces_theirs(world: FakeCluster) -> None:
+    world.apply(vpc(staticRoutes=[by_source("10.0.0.0/8", "10.1.0.8")]), SUBNET)
+    assert ways(world) == {"src-ip 10.0.0.0/8 10.1.0.8", "src-ip fd01::/112 fd01::1"}
+
+
+def test_source_routes_that_would_hide_a_network_come_last(world: FakeCluster) -> None:
+    static = [by_source("10.1.0.0/24", "10.1.0.8"), *(by_source("10.1.0.64/26", hop) for hop in ("10.1.0.6", "10.1.0.7"))]
+    static += [by_source("10.0.0.0/14", "10.1.0.5", "t"), route("172.16.0.0/12", "10.1.0.9")]
+    world.apply(vpc(staticRoutes=static, policyRoutes=[policy("tcp", "", "allow")]), SUBNET)
+    world.apply(subnet("other", "10.2.0.0/16", vpc="red", routeTable="t"))
+    rows = [row for key, row in world.rows("Logical_Router_Policy").items() if key.startswith("red|") and row["priority"] <= 10]
+    sources, connected = "ip4.src == {10.1.0.0/26, 10.1.0.64/26, 10.1.0.128/25}", "10.1.0.0/24, 10.2.0.0/16"
+    assert {
+        " ".join((*row["chain"], row["match"], row["action"], *row["jump_chain"], *sorted(row["nexthops"]))).strip() for row in rows
+    } == {
+        "tcp jump source_routes",
+        f"{sources} jump source_routes",
+        f"source_routes {sources} && ip4.dst == {{{connected}, 172.16.0.0/12}} allow",
+        "source_routes ip4.src == {10.1.0.0/26, 10.1.0.128/25} reroute 10.1.0.8",
+        "source_routes ip4.src == {10.1.0.64/26} reroute 10.1.0.6 10.1.0.7",
+        "ip4.src == {10.2.0.0/16} jump source_routes",
+        f"source_routes ip4.src == {{10.2.0.0/16}} && ip4.dst == {{{connected}}} allow",
+        "source_routes ip4.src == {10.2.0.0/16} reroute 10.1.0.5",
+    }
+    assert {table for table, _ in default_routes(world, "red")} == {"", "t"}, "else no policy would see the packets"
+    assert not any(way.startswith("src-ip 10.") for way in ways(world)) and not world.failures
+
+
+def test_a_reroute_policy_leaves_replies_to_their_node(world: FakeCluster) -> None:
+    world.apply(vpc(policyRoutes=[policy("ip4", "10.16.0.9")]) | {"metadata": {"name": "ovn-cluster"}})
+    assert any(key.startswith("ovn-cluster|31300|") for key in world.rows("Logical_Router_Policy"))
+
+
+def test_the_subnet_of_a_refused_vpc_says_so(world: FakeCluster) -> None:
+    def subnet_ready() -> dict[str, str]:
+        return dict(msgspec.json.decode(world.get(SUBNETS, "net").status)["conditions"][-1])
+
+    world.apply(vpc(staticRoutes=[route("nowhere", "10.1.0.9")]), SUBNET)
+    words = "spec.vpc: Vpc red is invalid and has no router, so the Subnet waits; correct that Vpc: spec.staticRoutes[0].cidr"
+    assert subnet_ready()["status"] == "False" and words in subnet_ready()["message"]
+    assert any(failure.key.name == "net" and words in failure.message for failure in world.failures)
+    for static in ([], [route("nowhere", "10.1.0.9")]):  # the last good router stays
+        world.apply(vpc(staticRoutes=static))
+        assert subnet_ready()["status"] == "True"
 
 
 def test_a_route_leads_to_the_ipv6_next_hop_of_a_policy(world: FakeCluster) -> None:
