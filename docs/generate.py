@@ -1,5 +1,6 @@
 #!/usr/bin/env python3
-"""Writes the reference: ``hooks.md`` and ``sdk.md`` from the docstrings of ``ovnloom.sdk``, ``values.md`` from the chart.
+"""Writes the reference: ``hooks.md`` and ``sdk.md`` from the docstrings of ``ovnloom.sdk``, ``values.md`` from the chart, and the router
+policies in ``routing.md`` from what plugins reserve.
 
 docs/generate.py           write
 docs/generate.py --check   exit 1 and name what is not current
@@ -326,14 +327,31 @@ def tables() -> str:
     return TABLES + "| table | parent | natural key |\n|---|---|---|\n" + "".join(lines)
 
 
+def reserved() -> dict[tuple[str, int, str], list[str]]:
+    """Table, priority and purpose, with the plugins that reserve it. Read from their text: what else this process imported does not count."""
+    texts = [(path.relative_to(DOCS.parent).parts[1], path.read_text()) for path in (DOCS.parent / "plugins").rglob("*.py")]
+    for path in (DOCS.parent / "sdk").glob("*.py"):  # for the plugins that import it
+        texts += [(plugin, path.read_text()) for plugin in {plugin for plugin, text in texts if f"ovnloom.sdk.{path.stem} import" in text}]
+    found: dict[tuple[str, int, str], set[str]] = {}
+    for plugin, text in texts:
+        for table, number, purpose in RESERVED.findall(text):
+            found.setdefault((table, int(number), purpose), set()).add(plugin)
+    return {key: sorted(found[key]) for key in sorted(found, key=lambda key: (key[0], -key[1]))}
+
+
 def priorities() -> str:
-    """What the plugins of this repository reserve, from their text: what else this process imported does not count."""
-    found = {match for path in (DOCS.parent / "plugins").rglob("*.py") for match in RESERVED.findall(path.read_text())}
-    lines = [f"| `{table}` | {number} | {purpose} |\n" for table, number, purpose in sorted(found, key=lambda one: (one[0], -int(one[1])))]
+    lines = [f"| `{table}` | {number} | {purpose} |\n" for table, number, purpose in reserved()]
     return PRIORITIES + "| table | priority | for |\n|---|---|---|\n" + "".join(lines)
 
 
-PAGES = {"hooks.md": hooks_page, "sdk.md": sdk_page, "values.md": chart_values.page}
+def routing_page() -> str:
+    """The page as it is, with new lines for the policies."""
+    policies = ((number, purpose, by) for (table, number, purpose), by in reserved().items() if table == "Logical_Router_Policy")
+    lines = "".join(f"| policy | {number} | {purpose} | {', '.join(by)} |\n" for number, purpose, by in policies)
+    return re.sub(r"(?m)(^\| policy \|.*\n)+", lambda _: lines, (DOCS / "routing.md").read_text(), count=1)
+
+
+PAGES = {"hooks.md": hooks_page, "sdk.md": sdk_page, "values.md": chart_values.page, "routing.md": routing_page}
 
 
 def main() -> int:
