@@ -328,7 +328,7 @@ def tables() -> str:
 
 
 def reserved() -> dict[tuple[str, int, str], list[str]]:
-    """Table, priority and purpose, with the plugins that reserve it. Read from their text: what else this process imported does not count."""
+    """Table, priority and purpose, with the plugins that reserve it. From their text: what else is imported does not count."""
     texts = [(path.relative_to(DOCS.parent).parts[1], path.read_text()) for path in (DOCS.parent / "plugins").rglob("*.py")]
     for path in (DOCS.parent / "sdk").glob("*.py"):  # for the plugins that import it
         texts += [(plugin, path.read_text()) for plugin in {plugin for plugin, text in texts if f"ovnloom.sdk.{path.stem} import" in text}]

@@ -7,9 +7,9 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
 
-from ovnloom.plugins.vpc.external import ExternalPort
-from ovnloom.plugins.vpc.model import OVN_EIPS, SYMMETRIC_REPLY, Vpc
-from ovnloom.sdk import Row, RowKey, Subnet, Value, View, net
+from ovnloom.plugins.vpc.external import GATEWAY_LABEL, ExternalPort
+from ovnloom.plugins.vpc.model import OVN_EIPS, SYMMETRIC_REPLY, OvnEip, Vpc
+from ovnloom.sdk import NODES, Row, RowKey, Subnet, Value, View, Warn, net
 
 INTERVAL, MULTIPLIER = 100, 3  # ms between packets, and how many may be missing: Kube-OVN's defaults
 SWITCH_PORT = "lsp"  # the type of an OvnEip that is a port of the external Subnet: a user-run gateway
@@ -72,6 +72,16 @@ def problems(vpc: Vpc, subnets: Sequence[Subnet], external_ports: Sequence[Exter
                 f"spec.enableBfd: Subnet {subnet.metadata.name} has enableEcmp, and fewer than two gateways to choose from; "
                 f"create OvnEips with type: {SWITCH_PORT} for them"
             )
+
+
+def node_gateway_warnings(eip: OvnEip, view: View) -> Iterator[Warn]:
+    """Kube-OVN turns a node into a gateway if an OvnEip of the type ``lsp`` has its name."""
+    if eip.spec.type == SWITCH_PORT and view.get(NODES, eip.metadata.name):
+        yield Warn(
+            f"spec.type: ovnloom makes the port, but does not turn node {eip.metadata.name} into an ECMP gateway (no interface ovnext0, no "
+            f"BFD daemon), so it carries no traffic unless you bind a gateway to it; label the Node {GATEWAY_LABEL}=true for failover, or "
+            "use a VpcEgressGateway to spread traffic over nodes"
+        )
 
 
 def _session(port: str, hop: str) -> Row:
