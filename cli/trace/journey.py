@@ -129,7 +129,7 @@ class _Traveller:
         self._connections = Connections()
         self._answer: Send | None = None  # how the target sends its reply
         self._ways_back: dict[Address, Send] = {}  # from the physical network, to where the request left with that source
-        self._entries: dict[tuple[Zone, Flow], str] = {}  # the port by which a pod got the request, by the reply that it will send there
+        self._reply_ports: dict[tuple[Zone, Flow], str] = {}  # by each reply that a pod will pass on, the port that it leaves by
 
     def travel(self, *, replied: bool) -> Journey:
         source, journey = self._question.source, self._journey
@@ -246,11 +246,11 @@ class _Traveller:
             self._end(Verdict.UNKNOWN, f"{pod} gets the packet for {flow.dst}, and no plugin knows what it does with that")
 
     def _translated_back(self, pod: str, flow: Flow) -> bool:
-        """Whether *flow* is the reply to what *pod* has passed on. Then it goes back by the interface that the request came in by."""
+        """Whether *flow* is the reply to what *pod* has passed on. Then it is translated back, and goes on."""
         state, restored = self._connections.look_up(Zone("", pod), flow, reply=self._is_reply)
         if state is State.REPLY:
             self._tell(f"{pod} passes it back as {restored.sender} -> {restored.receiver}")
-            self._from_pod(pod, self._entries[Zone("", pod), restored], restored)
+            self._from_pod(pod, self._reply_ports[Zone("", pod), restored], restored)
         return state is State.REPLY
 
     def _passed_on(self, hop: Hop, pod: str, entry: str, flow: Flow) -> None:
@@ -263,10 +263,10 @@ class _Traveller:
         if hop.dropped:
             self._course.verdict, self._course.reason = Verdict.DROPPED, hop.message
         elif hop.answered:
-            self._arrive(pod, flow, partial(self._from_pod, pod, entry))
+            self._arrive(pod, flow, partial(self._from_pod, pod, hop.replies_by or entry))
         elif hop.sent and sent:
             self._connections.commit(Zone("", pod), flow, sent)
-            self._entries[Zone("", pod), flow.reversed] = entry
+            self._reply_ports[Zone("", pod), flow.reversed] = hop.replies_by or entry
             if (port := self._network.ports.get(hop.sent.port_name)) and sent.src != flow.src and not self._network.holders(sent.src):
                 self._connections.neighbours[port.switch, sent.src] = port.name
             self._from_pod(pod, hop.sent.port_name, sent, hop.sent.ttl, routed=sent.src == flow.src)

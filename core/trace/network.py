@@ -278,9 +278,11 @@ class LogicalNetwork:
 
     def balancers(self, switch: Switch, chassis: str, address: Address) -> Iterator[Balancer]:
         """Those of *switch* that may have *address*, as packets meet them that come from ports on *chassis*."""
-        for balancer in switch.balancers if self.is_balanced(address) else ():
-            if not balancer.template:
-                yield balancer
+        is_balanced = self.is_balanced(address)
+        for balancer in switch.balancers:
+            if not balancer.template:  # the addresses of a template differ by chassis
+                if is_balanced:
+                    yield balancer
                 continue
             key = RowKey(balancer.cause.table, balancer.cause.key)
             if (key, chassis) not in self._filled and (definition := self._store.rows[key].definition):

@@ -106,6 +106,7 @@ def answer(cluster: FakeCluster, question: str, change: Change = lambda network:
         (f"{FAR} node/n1:81", "pod/default/web", FAR),
         (f"{FAR} node/n1:82", "pod/default/out", FAR),
         (f"{FAR} node/n1:30012", "pod/default/out", FAR),
+        ("default/desk default/web:8080", "pod/default/web", "10.7.0.10"),
         ("default/web default/desk:8080", "pod/default/desk", "10.16.0.10"),
         ("default/till default/desk", "pod/default/desk", "10.6.0.10"),
         ("10.7.0.99 default/desk:8080", "pod/default/desk", "10.7.0.99"),
