@@ -7,6 +7,7 @@ import struct
 from collections import defaultdict
 from collections.abc import Collection, Iterator, Sequence
 from contextlib import suppress
+from dataclasses import replace
 from typing import NamedTuple
 
 from ovnloom.agent.kernel import POD_NETWORK_PROTOCOL
@@ -28,7 +29,8 @@ from ovnloom.core.desired.pod_network import NextHop, PodRoute
 
 _HEADER = struct.Struct("=8BI")  # struct rtmsg: family, lengths of destination and source, tos, table, protocol, scope, type, flags
 _HOP = struct.Struct("=HBBi")  # struct rtnexthop: length, flags, weight - 1, index
-_DESTINATION, _LINK, _GATEWAY, _METRIC, _SOURCE, _HOPS, _TABLE = 1, 4, 5, 6, 7, 9, 15
+_DESTINATION, _LINK, _GATEWAY, _METRIC, _SOURCE, _METRICS, _HOPS, _TABLE = 1, 4, 5, 6, 7, 8, 9, 15
+_LOCK, _MTU = 1, 2  # in _METRICS
 _UNICAST, _UNREACHABLE, _ONLINK, _SCOPE_LINK = 1, 7, 4, 253
 _DEFAULT_METRICS = {socket.AF_INET: 0, socket.AF_INET6: 1024}
 
@@ -56,6 +58,8 @@ def apply(context: PassContext, wanted: Collection[PodRoute]) -> None:
 
 
 def _ensure(context: PassContext, route: PodRoute, present: Sequence[_Present]) -> None:
+    if not any(route.mtu < link.mtu for hop in route.hops if (link := context.links.by_name.get(hop.link))):
+        route = replace(route, mtu=0)
     if [(held.route, held.ours) for held in present] == [(route, True)]:
         return
     message = _message(route, context.links)
@@ -84,7 +88,8 @@ def _read(context: PassContext) -> defaultdict[str, list[_Present]]:
                 continue
             destination = address_text(message.get(_DESTINATION)) or ("0.0.0.0" if family == socket.AF_INET else "::")
             hops = sorted(_hops(message, flags, context.links), key=lambda hop: (hop.link, hop.gateway)) if route_type == _UNICAST else ()
-            route = PodRoute(f"{destination}/{length}", tuple(hops), number(message.get(_TABLE)), address_text(message.get(_SOURCE)))
+            mtu = number(dict(attributes(message.get(_METRICS))).get(_MTU, b""))
+            route = PodRoute(f"{destination}/{length}", tuple(hops), number(message.get(_TABLE)), address_text(message.get(_SOURCE)), mtu)
             request = Message(message.header[:-4] + u32(flags & _ONLINK), message.attributes)  # other flags are states
             present[route.key].append(_Present(route, protocol == POD_NETWORK_PROTOCOL, request))
     return present
@@ -104,6 +109,8 @@ def _message(route: PodRoute, links: Links) -> Message:
     parts, flags = [(_DESTINATION, address_bytes(route.destination)), (_TABLE, u32(route.table))], 0
     if route.source:
         parts.append((_SOURCE, address_bytes(route.source)))
+    if route.mtu:  # older kernels ignore it when they forward, unless it is locked
+        parts.append((_METRICS, attribute(_LOCK, u32(1 << _MTU)) + attribute(_MTU, u32(route.mtu))))
     if len(route.hops) == 1:
         [hop] = route.hops
         parts += [(_LINK, u32(links.index(hop.link))), *([(_GATEWAY, address_bytes(hop.gateway))] if hop.gateway else [])]

@@ -36,7 +36,8 @@ class NextHop:
 @dataclass(frozen=True, slots=True)
 class PodRoute:
     """A route in the pod: ``PodRoute("0.0.0.0/0", (NextHop("net1", "192.0.2.1"),))``. Several *hops* share the traffic; without any the
-    destination is unreachable. *source* is the address to send from.
+    destination is unreachable. *source* is the address to send from. *mtu* is the size of the largest packets that this way takes, if that
+    is less than the MTU of its links. The pod fragments larger ones, or tells their sender by ICMP.
 
     It takes the place of a route that the pod has to *destination* in *table*, such as its default route. That one comes back when this
     one goes.
@@ -46,6 +47,7 @@ class PodRoute:
     hops: tuple[NextHop, ...] = ()
     table: int = MAIN_TABLE
     source: str = ""
+    mtu: int = 0
 
     @property
     def key(self) -> str:
@@ -288,6 +290,7 @@ def _normalized(value: PodNetworkState) -> PodNetworkState:
 
 def _normalized_route(route: PodRoute) -> PodRoute:
     _require_range("table", route.table, 1, 2**32 - 1)
+    _require_range("mtu", route.mtu, 0, 2**32 - 1)
     if route.table == LOCAL_TABLE:
         raise ValueError(f"table {LOCAL_TABLE} is the kernel's own")
     destination = str(network(block(route.destination)))
@@ -296,7 +299,8 @@ def _normalized_route(route: PodRoute) -> PodRoute:
         _require_range("weight", hop.weight, 1, 256)
         _matching(_LINK, hop.link, "the name of an interface")
     hops = (NextHop(hop.link, _address(hop.gateway), hop.weight if len(route.hops) > 1 else 1, hop.onlink) for hop in route.hops)
-    return PodRoute(destination, tuple(sorted(hops, key=lambda hop: (hop.link, hop.gateway))), route.table, _address(route.source))
+    ordered = tuple(sorted(hops, key=lambda hop: (hop.link, hop.gateway)))
+    return PodRoute(destination, ordered, route.table, _address(route.source), route.mtu)
 
 
 def _check_nft(value: NftChain | NftMap | NftElement) -> None:

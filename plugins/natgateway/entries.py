@@ -34,6 +34,7 @@ class Route(Entry, frozen=True):
     link: str
     gateway: str = ""
     onlink: bool = False
+    mtu: int = 0
 
 
 class GatewayEntry(Entry, frozen=True):

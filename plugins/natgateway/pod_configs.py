@@ -96,11 +96,14 @@ def _routes(gateway: Gateway, view: View, cluster: ClusterConfig) -> Iterator[Ro
     )
     yield from (Route(str(block), EXTERNAL) for block in outside.blocks if onlink)
     subnets = [subnet for subnet in view.select(SUBNETS, "vpc", gateway.spec.vpc) if subnet.on_router and in_ovn(subnet.spec.provider)]
-    in_vpc = (block for subnet in subnets for block in subnet.applied_blocks)
+    in_vpc = [block for subnet in subnets for block in subnet.applied_blocks]
+    # The router would tell the sender of a larger packet too, but quote an inner address that the sender does not know.
+    mtus = {block: subnet.spec.mtu for subnet in subnets if subnet.spec.mtu > 0 for block in subnet.applied_blocks}
     for block in (*net.networks(cluster.service_cidr), *in_vpc, *internal_blocks(gateway, view)):
         connected = any(own.covers(block) for own in (*lan.blocks, *outside.blocks))
         if block.version in routers and block.prefix and not connected:
-            yield Route(str(block), INTERNAL, routers[block.version])
+            mtu = next((size for own, size in mtus.items() if own.covers(block)), 0)
+            yield Route(str(block), INTERNAL, routers[block.version], mtu=mtu)
     for route in gateway.spec.routes:
         block = block_of(route.cidr)
         if route.next_hop_ip in VIA_VPC_ROUTER:

@@ -43,7 +43,7 @@ class VpcNodeAgent(Plugin):
                 yield Sysctl(f"net/ipv6/conf/{device}/disable_ipv6", "0")
                 yield Sysctl(f"net/ipv6/conf/{device}/accept_ra", "0")
             node_ip = next((node_ip for node_ip in node.internal_ips if net.address(node_ip).version == address.version), "")
-            yield Route(f"{address}/{32 if address.version == 4 else 128}", device, source=node_ip)
+            yield Route(f"{address}/{32 if address.version == 4 else 128}", device, source=node_ip, mtu=subnet.spec.mtu)
 
 
 def _firewall_rules(services: list[net.Address]) -> Iterator[HostState]:

@@ -143,6 +143,8 @@ def everything(family: Family) -> list[PodNetworkState]:
         PodRoute(family.everything, hops, table=1000),
         PodRoute(f"{family.inside}0/{family.length}", (NextHop("eth0"),), table=1000, source=f"{family.inside}2"),
         PodRoute(f"{family.inside}99", table=1000),
+        PodRoute(f"{family.inside}96", (NextHop("eth0"),), mtu=1300),
+        PodRoute(f"{family.inside}97", (NextHop("eth0"),), mtu=9000),
         PodRoute(f"{family.inside}98", (NextHop("net1", f"{family.inside}77".replace("0", "1"), onlink=True),), table=1000),
         PodRoutingRule(4 if family is V4 else 6, 100, 1000, source=f"{family.inside}6", incoming="eth0", mark=3),
         PodRoutingRule(4 if family is V4 else 6, 100, 1000, incoming="eth0"),
@@ -199,6 +201,8 @@ def test_a_restart_writes_nothing_and_removes_what_is_no_longer_wanted(network: 
     before = state(pod)
     assert apply(pod.path, everything(family))
     assert apply(pod.path, everything(family)) == 0
+    [limited] = [line for line in state(pod) if "mtu" in line]
+    assert limited.startswith(f"{family.inside}96 ") and "mtu lock 1300" in limited, "no route takes more than its link"
     listener = server.udp(f"{family.outside}5", 53)
     apply(pod.path, [value for value in everything(family) if not isinstance(value, PodRoute) or len(value.hops) < 2])
     client.udp(f"{family.inside}5", 0).sendto(b"counted and remembered", (f"{family.outside}5", 53))

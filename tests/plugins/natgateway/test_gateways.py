@@ -86,6 +86,13 @@ def test_routes_lead_to_the_vpc_and_outside() -> None:
     }
 
 
+def test_routes_into_a_subnet_have_its_mtu() -> None:
+    cluster = serving(internalCIDRs=["10.0.2.7/32"])
+    cluster.apply(manifest("Subnet", "db", vpc="blue", cidrBlock="10.0.2.0/24", mtu=1300))
+    limited = {one.destination: one.mtu for one in state(cluster) if isinstance(one, PodRoute) and one.mtu}
+    assert limited == {"10.0.2.0/24": 1300, "10.0.2.7/32": 1300}
+
+
 def test_what_its_author_takes_out_leaves_the_template() -> None:
     affinity: dict[str, Any] = {"nodeAffinity": {"preferredDuringSchedulingIgnoredDuringExecution": []}}
     cluster = serving(selector=["zone: 'a'"], annotations={"team": "x", LOGICAL_SWITCH: "db"}, affinity=affinity)

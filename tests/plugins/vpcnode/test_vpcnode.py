@@ -85,6 +85,8 @@ def test_the_node_has_a_device_and_a_route_for_the_pod() -> None:
     assert (port.name, port.external_ids["iface-id"], port.temporary) == (device, "node@blue-1", True)
     assert [value for value in values if isinstance(value, Route)] == [Route(f"{own}/32", device, source="192.0.2.1")]
     assert NftSet("services_from_node4", 4, frozenset({"10.96.0.10"})) in values
+    cluster.apply(*vpc("blue", mtu=1300))
+    assert [value.mtu for value in cluster.pod_state(VpcNodeAgent, "web", "blue") if isinstance(value, Route)] == [1300]
 
 
 def test_a_block_that_nodes_need_is_left_to_them() -> None:
