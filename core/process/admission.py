@@ -125,7 +125,8 @@ def answer(body: bytes, kinds: Iterable[Kind[Object]], plugins: PluginSet, view:
     request = msgspec.json.decode(body, type=_AdmissionReview).request
     errors, warnings, refused = list[str](), list[str](), list[str]()
     parts = list(_parts(request, list(kinds)))
-    if not parts and request.kind.group == SUBNETS.group:
+    unserved = all(kind.optional and not kind.crd for kind, _, _ in parts)  # another plugin may merely read the kind
+    if unserved and request.kind.group == SUBNETS.group:
         fix = "the cluster's owner can add the plugin to the chart's value config.plugins, unless func.ENABLE_LB turns it off"
         if any(plugin.cluster.non_primary_cni for plugin in plugins.plugins):
             fix = "with cni_conf.NON_PRIMARY_CNI, plugins that need the default network are off even if config.plugins names them"
