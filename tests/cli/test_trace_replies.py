@@ -67,6 +67,15 @@ def world() -> FakeCluster:
         manifest("OvnDnatRule", "port", ovnEip="port", ipName="port.default", externalPort="80", internalPort="8080", protocol="tcp")
     )
     made.apply(manifest("OvnSnatRule", "all", ovnEip="all", vpcSubnet="inner"))
+    made.apply(manifest("Vpc", "ovn-cluster", enableExternal=True), placed("floating", "ovn-default", "10.16.0.12"))
+    made.apply(manifest("OvnEip", "own", v4Ip="10.5.204.20"), manifest("OvnFip", "own", ovnEip="own", ipName="floating.default"))
+    for near, far, side in (("left", "right", 1), ("right", "left", 2)):
+        peering = {"remoteVpc": far, "localConnectIP": f"169.254.9.{side}/30"}
+        route = {"cidr": f"10.9{3 - side}.0.0/24", "nextHopIP": f"169.254.9.{3 - side}"}
+        made.apply(manifest("Vpc", near, vpcPeerings=[peering], staticRoutes=[route]))
+        made.apply(
+            manifest("Subnet", f"{near}-pods", vpc=near, cidrBlock=f"10.9{side}.0.0/24"), placed(near, f"{near}-pods", f"10.9{side}.0.9")
+        )
     made.apply(*exposed("web", 10, "10.16.0.10", "Cluster"), *exposed("web-local", 11, "10.16.0.10", "Local"))
     made.apply(*exposed("out", 12, "10.62.0.10", "Local"))
     policies = [{"snat": True, "subnets": ["leaving"]}]
@@ -114,6 +123,10 @@ def answer(cluster: FakeCluster, question: str, change: Change = lambda network:
         (f"{FAR} 10.5.204.12:80", "pod/default/port", FAR),
         ("10.6.0.99 10.6.0.11:8080", "pod/default/second", "10.6.0.99"),
         ("default/plain 10.5.204.10:8080", "pod/default/first", "10.5.204.13"),
+        ("default/other 10.5.204.20:8080", "pod/default/floating", "10.16.0.11"),
+        ("node/n2 10.5.204.20:8080", "pod/default/floating", N2),
+        ("default/floating node/n1:30011", "pod/default/web", "10.16.0.12"),
+        ("default/left default/right:8080", "pod/default/right", "10.91.0.9"),
         (f"default/web {FAR}:443", "host", N1),
         (f"default/central {FAR}:443", "host", N2),
         (f"default/first {FAR}", "host", "10.5.204.10"),
