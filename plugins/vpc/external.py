@@ -32,6 +32,7 @@ from ovnloom.sdk import (
     ip_object,
     net,
     recorded_ip_object,
+    reserve_priority,
     shown,
 )
 from ovnloom.sdk.names import ANNOTATION, CHASSIS, NO_ATTACHMENT, in_ovn, report_key
@@ -42,6 +43,9 @@ from ovnloom.sdk.uplinks import why_node_is_cut_off
 GATEWAY_LABEL = ANNOTATION + "external-gw"  # "true" on the gateway nodes of external ports
 MAX_GATEWAYS = 5  # of a port: the active one, and those that may take its place
 ETHERNET_MTU = 1500
+TOO_BIG = {4: "icmp4.type == 3 && icmp4.code == 4", 6: "icmp6.type == 2"}
+TOO_BIG_ROUTED = reserve_priority("Logical_Router_Policy", 29419, "an external port's ICMP errors about the MTU, where routes lead to it")
+TOO_BIG_TO_GATEWAY = reserve_priority("Logical_Router_Policy", 29418, "an external port's ICMP errors about the MTU, to other hosts")
 
 
 class Gateway(NamedTuple):
@@ -176,7 +180,9 @@ def contributions(external_port: ExternalPort, vpc: Vpc, view: View) -> Iterator
     owner: Mapping[str, object] = {"apiVersion": VPCS.api_version, "kind": VPCS.kind, "name": external_port.vpc, "uid": vpc.metadata.uid}
     yield ip_object(lease, pod=name, namespace="", node=gateway_nodes[0].node if gateway_nodes else "", owners=(owner,))
     if gateway_nodes:  # else every node would answer for the address
-        yield from _rows(external_port, lease, gateway_nodes, _mtu_options(external_port, gateway_nodes, view))
+        options = _mtu_options(external_port, gateway_nodes, view)
+        yield from _rows(external_port, lease, gateway_nodes, options)
+        yield from _too_big_policies(external_port, lease) if options else ()
 
 
 def _mtu_options(external_port: ExternalPort, gateway_nodes: Sequence[Gateway], view: View) -> Mapping[str, str]:
@@ -194,6 +200,19 @@ def _mtu_options(external_port: ExternalPort, gateway_nodes: Sequence[Gateway], 
         return {}
     # The two ends of TCP tell each other what they take, and what leaves by this port fits.
     return {"gateway_mtu": str(smallest), "gateway_mtu_bypass": f'tcp || outport == "{external_port.name}"'}
+
+
+def _too_big_policies(external_port: ExternalPort, lease: AddressLease) -> Iterator[Row]:
+    """The port's ICMP errors leave where the packet came in. The Vpc's routes may lead to a node or a gateway, which would drop them."""
+    parent = RowKey("Logical_Router", external_port.vpc).column("policies")
+    next_hops = {net.address(text).version: text for text in external_port.subnet.spec.gateway.split(",") if net.is_address(text)}
+    for address in map(net.address, lease.addresses):
+        if next_hop := next_hops.get(address.version):
+            match = f"ip{address.version}.src == {address} && {TOO_BIG[address.version]}"
+            routed = f'{match} && outport == "{external_port.name}"'
+            yield Row("Logical_Router_Policy", {"priority": TOO_BIG_ROUTED, "match": routed, "action": "allow"}, parent)
+            reroute: dict[str, Value] = {"action": "reroute", "nexthops": frozenset([next_hop])}
+            yield Row("Logical_Router_Policy", {"priority": TOO_BIG_TO_GATEWAY, "match": match, **reroute}, parent)
 
 
 def _rows(external_port: ExternalPort, lease: AddressLease, gateway_nodes: Sequence[Gateway], options: Mapping[str, str]) -> Iterator[Row]:

@@ -132,6 +132,8 @@ def test_senders_outside_learn_the_smallest_mtu_of_its_subnets(cluster: FakeClus
     for mtu, told in ((0, None), (1400, "1400"), (1500, None)):
         cluster.apply(lime(), manifest("Subnet", "inner", vpc="lime", cidrBlock="10.66.0.0/24", mtu=mtu))
         assert cluster.rows("Logical_Router_Port")[PORT].get("options", {}).get("gateway_mtu") == told
+        ways = [row.get("nexthops") or None for row in cluster.rows("Logical_Router_Policy").values() if "icmp4.code == 4" in row["match"]]
+        assert sorted(ways, key=bool) == ([None, {"10.5.204.1"}] if told else []), "by the routes if they lead there, else by its gateway"
 
 
 def test_the_only_node_that_is_ready_is_the_only_gateway(cluster: FakeCluster) -> None:
