@@ -212,6 +212,7 @@ class Attaching:
         pod_interface = self._interface_for(request, attachment)
         self._require_own_name(request, pod_interface.host)
         await self._check_neighbours(attachment)
+        await self._ports.remove([pod_interface.host])  # of an earlier ADD: the userspace datapath would go on reading its device
         undo.push("veth", lambda: netns.in_thread(lambda: veth.delete(pod_interface.host)))
         await netns.in_thread(lambda: veth.create(pod_interface, namespace))
         progress.waiting_for = f"the IP object {attachment.port}, by which the controller says what {attachment.name} has"

@@ -271,6 +271,20 @@ async def test_add_makes_the_interface(bed: Bed, netns: str) -> None:
     assert bed.node.vsctl("get", "Interface", PORT, "external_ids:iface-id") == "p.d"
 
 
+async def test_a_repeated_add_gives_the_switch_the_new_device(bed: Bed, netns: str) -> None:
+    bed.pod()
+    for _ in range(2):
+        assert (await bed.add(netns)).status == 200
+    inside = Path(netns).name
+    sh("ip", "-n", inside, "neighbour", "replace", "10.16.0.1", "lladdr", "0a:00:00:00:00:01", "dev", "eth0")
+    sh("ip", "netns", "exec", inside, "bash", "-c", "echo >/dev/udp/10.16.0.1/9")
+
+    def has_read_it() -> bool:
+        return "0a:00:00:00:00:01" in bed.node.run("ovs-appctl", "-t", f"{bed.node.home}/vswitchd.ctl", "dpctl/dump-flows")
+
+    await asyncio.to_thread(wait, has_read_it, "flow of the pod's packet")
+
+
 async def test_hook_pod_routes_gives_a_pod_its_routes(bed: Bed, netns: str) -> None:
     asked = [{"dst": "192.168.0.0/16", "gw": "10.16.0.9"}, {"dst": "fd01::/64", "gw": "fd00:10:16::9"}, {"gw": "10.16.0.8"}]
     bed.pod(routes=json.dumps(asked))
