@@ -224,7 +224,7 @@ class LogicalNetwork:
     @cached_property
     def names(self) -> Names:
         groups = {key.key: frozenset(self._keys(key, "ports")) for key, *_ in self._tables["Port_Group"]}
-        sets: dict[str, list[str]] = {}
+        sets: dict[str, list[str]] = {"svc_monitor_mac": []}  # OVN's own: no traced packet is for a health check
         for name, members in groups.items():  # OVN makes these of each group
             held = [address for port in members if port in self.ports for address in self.ports[port].addresses]
             for version in (4, 6):

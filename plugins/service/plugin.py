@@ -172,6 +172,7 @@ class ServicePlugin(Plugin):
         if balancing.has_namespace(rule, view):
             yield rows.rule_service(rule, vpc)
         yield from (ip_object(lease, pod=rule.service[1], namespace=rule.service[0], node="", pod_type="Vip") for lease in leases.values())
+        yield from map(rows.health_check_replies, leases)
         for balancer in rows.rule_balancers(rule, found, vpc, leases):
             yield from rows.balancer_rows(balancer, vpc)
 

@@ -34,13 +34,16 @@ from ovnloom.sdk import (
     RowKey,
     SetElement,
     Subnet,
+    Value,
     key_of,
+    reserve_priority,
 )
 from ovnloom.sdk.names import HAIRPIN_IPS, LOGICAL_ROUTER, LOGICAL_SWITCH
 from ovnloom.sdk.net import Address
 
 # Kube-OVN's: asked every 5 s, an answer within 20 s, three in a row decide.
 HEALTH = {"timeout": "20", "interval": "5", "success_count": "3", "failure_count": "3"}
+HEALTH_REPLIES = reserve_priority("ACL", 31700, "replies to health checks, after load balancing")
 
 
 def group(vpc: str) -> RowKey:
@@ -140,6 +143,13 @@ def rule_balancers(rule: SwitchLbRule, found: Iterable[Target], vpc: str, leases
             yield replace(made, checked=tuple(socket(a, p.port) for p in own for a in addresses if a.version == 4), probes=probes)
         else:
             yield made
+
+
+def health_check_replies(subnet: str) -> Row:
+    """OVN exempts them from ACLs before load balancing only, and egress policies come after it. It delivers them to no port."""
+    match = "eth.dst == $svc_monitor_mac && (tcp || icmp4)"
+    columns: dict[str, Value] = {"direction": "from-lport", "priority": HEALTH_REPLIES, "match": match, "action": "allow"}
+    return Row("ACL", {**columns, "options": {"apply-after-lb": "true"}}, RowKey("Logical_Switch", subnet).column("acls"))
 
 
 def rule_service(rule: SwitchLbRule, vpc: str) -> ManagedObject:

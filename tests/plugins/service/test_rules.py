@@ -77,6 +77,8 @@ def test_health_is_asked_from_an_address_that_is_reserved(world: FakeCluster) ->
     assert asking not in ("", address)
     [check] = world.rows("Load_Balancer_Health_Check").values()
     assert check["vip"] == "10.0.0.5:80"
+    [replies] = [acl for acl in world.rows("ACL").values() if "$svc_monitor_mac" in acl["match"]]
+    assert (replies["action"], replies["options"]) == ("allow", {"apply-after-lb": "true"}), "where egress policies would drop them"
     assert check["options"] == {"timeout": "20", "interval": "5", "success_count": "3", "failure_count": "3"}
     world.apply(pod("new", "shop"))
     assert world.get(PODS, "new", "shop").metadata.annotations["ovn.kubernetes.io/ip_address"] != asking
