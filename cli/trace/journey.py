@@ -263,10 +263,10 @@ class _Traveller:
         if hop.dropped:
             self._course.verdict, self._course.reason = Verdict.DROPPED, hop.message
         elif hop.answered:
-            self._arrive(pod, flow, partial(self._from_pod, pod, hop.replies_by or entry))
+            self._arrive(pod, flow, partial(self._from_pod, pod, entry))
         elif hop.sent and sent:
             self._connections.commit(Zone("", pod), flow, sent)
-            self._reply_ports[Zone("", pod), flow.reversed] = hop.replies_by or entry
+            self._reply_ports[Zone("", pod), flow.reversed] = entry
             if (port := self._network.ports.get(hop.sent.port_name)) and sent.src != flow.src and not self._network.holders(sent.src):
                 self._connections.neighbours[port.switch, sent.src] = port.name
             self._from_pod(pod, hop.sent.port_name, sent, hop.sent.ttl, routed=sent.src == flow.src)

@@ -32,8 +32,7 @@ class Hop:
     the physical network if it names none. The reply is translated back if it returns to the same pod or node.
 
     *answered*: the pod itself replies. *masqueraded*: the node gives *sent* the address of the device that it leaves by. *received_at*: the
-    port by which the pod gets a packet from a physical network, if OVN has one. *replies_by*: the port to which its routes send the reply,
-    if that is not where the request came in.
+    port by which the pod gets a packet from a physical network, if OVN has one.
     """
 
     message: str
@@ -42,4 +41,3 @@ class Hop:
     answered: bool = False
     masqueraded: bool = False
     received_at: str = ""
-    replies_by: str = ""

@@ -31,6 +31,7 @@ from ovnloom.sdk.node import (
     NftMap,
     PodNetworkState,
     PodRoute,
+    PodRoutingRule,
     RateLimit,
     Sysctl,
     Translation,
@@ -40,6 +41,7 @@ _FORWARDING = {4: "net/ipv4/ip_forward", 6: "net/ipv6/conf/all/forwarding"}
 _NFT_FAMILIES = {4: "ip", 6: "ip6"}
 _OUTBOUND = f'iifname "{INTERNAL}" oifname "{EXTERNAL}"'
 _TRANSLATED = "ct status & (snat | dnat) != 0"
+_TO_OUTSIDE = 1000  # a mark, the priority of its routing rule, and the table of that rule
 # Before the standard priorities, so that these rules count and not those that Kube-OVN left in a Pod.
 _DNAT_HOOK, _SNAT_HOOK = "type nat hook prerouting priority -160", "type nat hook postrouting priority 90"
 
@@ -61,6 +63,7 @@ class NatGatewayAgent(Plugin):
         yield from _destination_nat(tables)
         yield from _source_nat(tables)
         yield _routed_requests(gateway)
+        yield from _replies_to_outside(gateway)
         yield from _filter() if gateway.filtered else ()
         yield from _rate_limits({**{name: eip.limits for name, eip in eips.items()}, GATEWAY_ENTRY: gateway.limits})
         if gateway.active:
@@ -142,6 +145,18 @@ def _routed_requests(gateway: GatewayEntry) -> NftChain:
         ip, field = ("ip", "ttl") if family_of(router) == 4 else ("ip6", "hoplimit")
         rules.append(f"ct state new ct status dnat rt {ip} nexthop {router} {ip} {field} set {ROUTED_REQUEST_TTL}")
     return NftChain("routed_requests", tuple(rules), "type filter hook postrouting priority mangle")
+
+
+def _replies_to_outside(gateway: GatewayEntry) -> Iterator[PodNetworkState | ForEntry]:
+    """A host on a VLAN with ``u2oInterconnection`` has an address of the Vpc, but asks an EIP from outside. Its replies go there."""
+    reply = f'iifname "{INTERNAL}" ct direction reply ct status & (snat | dnat) == dnat'
+    yield NftChain("replies_to_outside", (f"{reply} meta mark set {_TO_OUTSIDE}",), "type filter hook prerouting priority mangle")
+    for way_out in (route for route in gateway.routes if route.link == EXTERNAL and route.destination.endswith("/0")):
+        family, hops = family_of(way_out.destination), (NextHop(EXTERNAL, way_out.gateway, onlink=way_out.onlink),)
+        yield PodRoutingRule(4 if family == 4 else 6, _TO_OUTSIDE, _TO_OUTSIDE, mark=_TO_OUTSIDE)
+        for route in gateway.routes:
+            if route.link == INTERNAL and route.gateway and family_of(route.destination) == family:
+                yield ForEntry(GATEWAY_ENTRY, PodRoute(route.destination, hops, _TO_OUTSIDE))
 
 
 def _filter() -> Iterator[NftChain]:

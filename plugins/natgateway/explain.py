@@ -9,7 +9,7 @@ from ovnloom.plugins.natgateway import qos
 from ovnloom.plugins.natgateway.entries import ROUTED_REQUEST_TTL, NatTables
 from ovnloom.plugins.natgateway.gateways import Gateway, resolve
 from ovnloom.plugins.natgateway.model import EIPS, EXTERNAL, GATEWAY_OF_POD, GATEWAYS, IptablesEIP, VpcNatGateway, block_of
-from ovnloom.plugins.natgateway.pod_configs import reaches_in_vpc, rule_entry
+from ovnloom.plugins.natgateway.pod_configs import rule_entry
 from ovnloom.plugins.natgateway.replicas import Replica, replicas_of
 from ovnloom.plugins.natgateway.rules import RULES, IptablesSnatRule, NatMapping, Rule, in_effect, kind_and_name, rules_of_gateway
 from ovnloom.sdk import PODS, Arrival, ClusterConfig, Hop, Pod, View, net
@@ -93,9 +93,7 @@ def hop(packet: Arrival, view: View, cluster: ClusterConfig, *, filtered: bool) 
         tables, rules = _tables(gateway, view)
         by, external_port = f"VpcNatGateway {gateway.name}, {_where(replica)}", _external_port(gateway, replica, view)
         if has_address:
-            inbound = _inbound(packet, replica, tables, rules, by, from_vpc=from_vpc)
-            inward = replica.lease.port if replica.lease and reaches_in_vpc(gateway, block_of(str(packet.source)), view, cluster) else ""
-            return replace(inbound, received_at=external_port, replies_by=inward)
+            return replace(_inbound(packet, replica, tables, rules, by, from_vpc=from_vpc), received_at=external_port)
         onward = replace(packet, port_name=external_port)
         if source := _source_for(packet.source, tables):
             what = f"{rules[source[1]]} gives it the source {source[0]}, and it leaves into Subnet {gateway.spec.external_subnet}"
