@@ -50,7 +50,8 @@ class Api:
 
     def request(self, verb: str, path: str, body: object = None, accept: str = "application/json", **query: str) -> Json:
         path += f"?{urlencode(query)}" if query else ""
-        headers, data = {"Accept": accept, "Content-Type": "application/json"}, None if body is None else json.dumps(body)
+        content_type = "application/merge-patch+json" if verb == "PATCH" else "application/json"
+        headers, data = {"Accept": accept, "Content-Type": content_type}, None if body is None else json.dumps(body)
         while True:
             kept: HTTPSConnection | None = self._local.__dict__.pop("connection", None)
             try:

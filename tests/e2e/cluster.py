@@ -205,13 +205,16 @@ class Cluster:
         return self._exec(self.get("pod", pod.name, pod.namespace), argv, timeout)
 
     def _exec(self, pod: Json, argv: Sequence[str], timeout: float = 120.0) -> str:
+        return run(self.exec_argv(pod, argv), timeout=timeout)
+
+    def exec_argv(self, pod: Json, argv: Sequence[str]) -> list[str]:
         """In the first container of *pod*, by the runtime that ``kubectl exec`` would reach after three other programs."""
         name = pod["spec"]["containers"][0]["name"]
         ids = [status.get("containerID", "") for status in pod["status"].get("containerStatuses", ()) if status["name"] == name]
         node = pod["spec"]["nodeName"]
         program = "runc" if node in self.plan.machines else RUNTIME
         runtime = (program, "--root=/run/containerd/runc/k8s.io", "exec", "".join(ids).removeprefix("containerd://") or "not-started")
-        return run(self.on_argv(node, *runtime, *argv), timeout=timeout)
+        return self.on_argv(node, *runtime, *argv)
 
     def on(self, node: str, *argv: str, stdin: str = "") -> str:
         """Runs *argv* on *node*."""

@@ -1,0 +1,100 @@
+"""Each kind of rule is edited, moved and deleted under TCP connections, and under UDP flows that keep their ports."""
+
+from __future__ import annotations
+
+import time
+from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
+
+from tests.e2e.cluster import Json
+from tests.e2e.paths import model
+from tests.e2e.paths.model import Case
+from tests.e2e.paths.network import CLOSED_PORT, FAR_VLAN, Network, Server
+from tests.e2e.paths.site import Site
+from tests.e2e.paths.table import BY_NODE, WayIn
+
+PATIENCE = 10  # seconds. A flow that a change has missed goes on for ever
+WATCH = 0.5  # seconds in which each flow sends five times
+# As in Kubernetes, a TCP connection to a Pod that is no longer selected goes on.
+SERVICES = BY_NODE | {WayIn.CLUSTER_IP, WayIn.LOAD_BALANCER, WayIn.SWITCH_LB, WayIn.ROUTER_LB}
+Pairs = Sequence[tuple[Server, Server]]  # a server, and its twin
+
+
+def add_twins(network: Network) -> Pairs:
+    """For one server of each way in that has rules."""
+    servers = {server.target.way_in: server for server in network.servers if network.way_in(server, server)}
+    return [(server, network.add_twin(server)) for server in servers.values()]
+
+
+def faults(site: Site, pairs: Pairs) -> Iterator[tuple[Case, str]]:
+    """Leaves the rules as it found them."""
+    network = site.network
+    cases = [case for server, _ in pairs for case in model.cases(site, server) if is_flow(case)]
+    rules = {server.pod.name: network.way_in(server, server) for server, _ in pairs}
+    edited = [(server, twin) for server, twin in pairs if network.way_in(server, server, CLOSED_PORT) != rules[server.pod.name]]
+    site.probes.listen([site.host(vlan).space for vlan in (network.external.vlan, network.second_external.vlan, FAR_VLAN)])
+
+    def replace(new: list[Json]) -> None:
+        for rule in new:
+            site.cluster.api.request("PATCH", site.path(rule), {"spec": rule["spec"]})
+        site.wait_until_ready(new)
+
+    def edit() -> None:
+        replace([rule for server, _ in edited for rule in network.way_in(server, server, CLOSED_PORT)])
+
+    def move() -> None:
+        replace([rule for server, twin in pairs for rule in network.way_in(server, twin)])
+
+    def delete() -> None:
+        site.cluster.delete_paths([site.path(rule) for some in rules.values() for rule in some])
+
+    first = {name: name for name in rules}
+    second = first | {server.pod.name: f"{server.pod.name}:{CLOSED_PORT}" for server, _ in edited}
+    third = {server.pod.name: twin.pod.name for server, twin in pairs}
+    for change, before, after in ((edit, first, second), (move, second, third), (delete, third, {})):
+        yield from ((case, f"{change.__name__}: {fault}") for case, fault in _under(change, site, cases, before, after))
+    inner = tuple(prefix for subnet in network.subnets.values() if not subnet.vlan for prefix in subnet.prefixes.values())
+    leaked = sorted(source for source in site.probes.heard() if source.startswith(inner))
+    site.cluster.create(*(rule for some in rules.values() for rule in some))
+    site.read_fronts()
+    assert not leaked, f"inner addresses on the wire: {leaked}"
+
+
+def is_flow(case: Case) -> bool:
+    return case.way == case.server.target.way_in and case.request.protocol != "icmp" and not case.request.size
+
+
+def _under(
+    change: Callable[[], None], site: Site, cases: Sequence[Case], before: Mapping[str, str], after: Mapping[str, str]
+) -> Iterator[tuple[Case, str]]:
+    """*before* and *after* have, by the name of each server, who gets what is sent to its front."""
+    flows = dict(zip(site.probes.start_flows([case.request for case in cases]), cases, strict=True))
+
+    def before_change(name: str, case: Case, receivers: Collection[str]) -> str:
+        return "" if before[name] in receivers else "no flow before"
+
+    def after_change(name: str, case: Case, receivers: Collection[str]) -> str:
+        is_udp = case.request.protocol == "udp"
+        if before[name] != after.get(name) and before[name] in receivers and (is_udp or case.way not in SERVICES):
+            return "the old target still gets it"
+        return "the new target does not get it" if is_udp and after and after[name] not in receivers else ""
+
+    try:
+        yield from _lasting(before_change, site, flows)
+        change()
+        site.cluster.northbound("--wait=hv", "sync")
+        yield from _lasting(after_change, site, flows)
+    finally:
+        site.probes.stop_flows()
+
+
+def _lasting(judge: Callable[[str, Case, Collection[str]], str], site: Site, flows: Mapping[str, Case]) -> list[tuple[Case, str]]:
+    """The faults of *flows* that do not end. *judge* gets the name of the server, the case, and who has received the flow."""
+    faults = dict.fromkeys(flows, "")
+    for _ in range(int(PATIENCE / WATCH)):
+        site.probes.collect()
+        time.sleep(WATCH)
+        seen = site.probes.collect()
+        faults = {token: fault for token in faults if (fault := judge(flows[token].server.pod.name, flows[token], seen.get(token, ())))}
+        if not faults:
+            break
+    return [(flows[token], fault) for token, fault in faults.items()]

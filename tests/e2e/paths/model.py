@@ -1,0 +1,165 @@
+"""What the manual promises (docs/routing.md): who reaches a Pod by which way in, and which source address each side sees."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from enum import StrEnum
+from typing import NamedTuple
+
+from tests.e2e.paths.network import CLOSED_PORT, FAR_VLAN, PORT, Addresses, Server
+from tests.e2e.paths.probes import End, Outcome, Request
+from tests.e2e.paths.site import Site
+from tests.e2e.paths.table import (
+    BY_NAT_GATEWAY,
+    BY_NODE,
+    BY_ROUTER,
+    CUSTOM_VPCS,
+    EXTERNAL,
+    FLOATING,
+    ON_VLANS,
+    WHOLE_ADDRESS,
+    Host,
+    Mtu,
+    Place,
+    Policy,
+    WayIn,
+    WayOut,
+)
+
+LARGE = {Mtu.USUAL: 2500, Mtu.SMALLER: 1400}  # bytes: above the Pod's MTU
+BY_PORT = (Policy.ITSELF, Policy.SECURITY_GROUP)
+
+
+class Peer(StrEnum):
+    NEIGHBOUR = "Pod on the same node"
+    POD = "Pod on another node"
+    PEERED_POD = "Pod of the peered Vpc"
+    DEFAULT_POD = "Pod of the default Vpc"
+    OWN_NODE = "its node"
+    NODE = "another node"
+    HOST = "host on the VLAN"
+    U2O_HOST = "host on a VLAN with u2o"
+    FAR_HOST = "host behind the router"
+
+
+PODS_OF_ITS_VPC, NODES, HOSTS = {Peer.NEIGHBOUR, Peer.POD}, {Peer.OWN_NODE, Peer.NODE}, {Peer.HOST, Peer.U2O_HOST, Peer.FAR_HOST}
+
+
+class Case(NamedTuple):
+    """*receiver* gets *request* from one of *sources*, and the reply arrives. Without *sources* a policy drops it."""
+
+    server: Server
+    way: WayIn | None  # None for the Pod's own connections
+    peer: Peer
+    request: Request
+    receiver: str
+    sources: frozenset[str]
+
+    def fault(self, outcome: Outcome) -> str:
+        """Empty if *outcome* is as promised."""
+        if not self.sources:
+            return "passes the policy" if outcome.seen else ""
+        if not outcome.seen:
+            return f"request lost ({outcome.failure})"
+        if set(outcome.seen) != {self.receiver}:
+            return f"request reaches {', '.join(outcome.seen)}"
+        if (source := outcome.seen[self.receiver]) not in self.sources:
+            return f"wrong source ({source})"
+        return f"reply lost ({outcome.failure})" if outcome.failure else ""
+
+
+def cases(site: Site, server: Server) -> Iterator[Case]:
+    """Each Pod is asked by its way in and at its own address, and opens connections of its own."""
+    ways = {WayIn.ADDRESS: (server.pod.addresses, PORT), server.target.way_in: (server.front, server.front_port)}
+    for way, (addresses, port) in ways.items():
+        for peer, client in peers(site, server, way).items():
+            if sources := source_seen_by_pod(site, server, way, peer, client):
+                for request in requests(site, server, way, client, addresses, port):
+                    yield Case(server, way, peer, request, server.pod.name, frozenset(sources))
+    for peer, host in hosts_outside(site, server).items():
+        for request in requests(site, server, None, site.server(server), host.addresses, PORT):
+            yield Case(server, None, peer, request, host.name, frozenset({source_seen_outside(site, server, request.family)}))
+    if site.with_policies and server.target.policy != Policy.OTHERS:
+        for address in server.pod.addresses.values():
+            request = Request(peers(site, server, WayIn.ADDRESS)[Peer.POD], address, CLOSED_PORT, "tcp")
+            yield Case(server, WayIn.ADDRESS, Peer.POD, request, server.pod.name, frozenset())
+
+
+def requests(site: Site, server: Server, way: WayIn | None, client: End, addresses: Addresses, port: int) -> Iterator[Request]:
+    whole_address, policy = way is None or way in WHOLE_ADDRESS, server.target.policy if site.with_policies else None
+    for address in addresses.values():
+        yield Request(client, address, port, "tcp")
+        yield Request(client, address, port, "udp")
+        if whole_address and policy != Policy.ITSELF:  # a NetworkPolicy cannot name ICMP
+            yield Request(client, address, 0, "icmp")
+        loses_fragments = not whole_address or policy in BY_PORT or (server.target.way_in == WayIn.DISTRIBUTED_FIP and ":" not in address)
+        if not (site.userspace and loses_fragments):
+            yield Request(client, address, port, "udp", LARGE[server.target.mtu])
+
+
+def peers(site: Site, server: Server, way: WayIn) -> dict[Peer, End]:
+    network, own, other, place = site.network, server.pod.node, site.other_node(server), server.target.place
+    everybody = {
+        Peer.NEIGHBOUR: site.pod(server.vpc.clients[own]),
+        Peer.POD: site.pod(server.vpc.clients[other]),
+        Peer.OWN_NODE: site.node(own),
+        Peer.NODE: site.node(other),
+        Peer.HOST: site.host(server.subnet.vlan if place in ON_VLANS and way not in EXTERNAL else network.external.vlan),
+        Peer.FAR_HOST: site.host(FAR_VLAN),
+    }
+    if place in CUSTOM_VPCS:
+        everybody[Peer.DEFAULT_POD] = site.pod(network.default_vpc.clients[other])
+    if place == Place.PEERED:
+        everybody[Peer.PEERED_POD] = site.pod(*network.hub.clients.values())
+    if place not in ON_VLANS and (vlans := [each.subnet.vlan for each in network.servers if each.target.place == Place.U2O]):
+        everybody[Peer.U2O_HOST] = site.host(vlans[0])
+    return everybody
+
+
+def source_seen_by_pod(site: Site, server: Server, way: WayIn, peer: Peer, client: End) -> set[str]:
+    """Empty if the manual does not promise that *peer* reaches the Pod this way."""
+    place, nobody = server.target.place, set[str]()
+    own = site.node_addresses(client.name) if peer in NODES else set(client.addresses.values())
+    its_node = nobody if peer in HOSTS else site.node_addresses(client.machine)
+    if way in EXTERNAL:
+        if peer in PODS_OF_ITS_VPC and place in CUSTOM_VPCS:  # these clients have no way out
+            return own if way not in FLOATING | BY_NAT_GATEWAY else nobody
+        if peer in PODS_OF_ITS_VPC:
+            return own | its_node if way in BY_NAT_GATEWAY else own
+        if peer in NODES and way == WayIn.ROUTER_LB and place not in CUSTOM_VPCS:  # its condition says so
+            return nobody
+        return {Peer.PEERED_POD: nobody, Peer.DEFAULT_POD: its_node}.get(peer, own)
+    if way in BY_NODE:
+        front_node = site.node_addresses(site.front_node(server))
+        if peer in PODS_OF_ITS_VPC:
+            return own | its_node | front_node
+        replies_pass_the_node = place not in ON_VLANS and server.target.way_out != WayOut.CENTRALIZED
+        return own if way != WayIn.NODE_PORT and replies_pass_the_node else front_node
+    if peer in PODS_OF_ITS_VPC:
+        return its_node if place == Place.VLAN else own
+    if way == WayIn.CLUSTER_IP:
+        return own if peer in NODES and place not in CUSTOM_VPCS else nobody
+    if way == WayIn.SWITCH_LB:
+        return nobody
+    if place in CUSTOM_VPCS:
+        return own if peer == Peer.PEERED_POD or (peer == Peer.OWN_NODE and way == WayIn.ADDRESS) else nobody
+    return own if peer in NODES or place in ON_VLANS else nobody
+
+
+def hosts_outside(site: Site, server: Server) -> dict[Peer, End]:
+    """The host on the VLAN by which the Pod leaves, and the one behind the router."""
+    target, network = server.target, site.network
+    vlans = {WayOut.SECOND_EXTERNAL: network.second_external.vlan, WayOut.PHYSICAL: server.subnet.vlan}
+    vlan = network.external.vlan if target.way_in in FLOATING & BY_ROUTER else vlans.get(target.way_out, network.external.vlan)
+    return {Peer.HOST: site.host(vlan), Peer.FAR_HOST: site.host(FAR_VLAN)}
+
+
+def source_seen_outside(site: Site, server: Server, family: str) -> str:
+    target = server.target
+    if target.way_in in FLOATING & BY_ROUTER or (target.way_in in FLOATING and target.way_out == WayOut.NAT_GATEWAY):
+        return server.front[family]  # it stands for the Pod in both directions, on the way that the Pod's connections take
+    if server.outside:
+        return server.outside[family]
+    if target.place in ON_VLANS:
+        return server.pod.addresses[family]
+    return site.node(site.network.hosts[Host.GATEWAY] if target.way_out == WayOut.CENTRALIZED else server.pod.node).addresses[family]

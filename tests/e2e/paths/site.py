@@ -1,0 +1,201 @@
+"""A ``Network`` on the cluster: creates its objects and VLANs, starts the servers, and removes it all."""
+
+from __future__ import annotations
+
+import subprocess
+from collections.abc import Iterable, Iterator, Sequence
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import ExitStack, contextmanager
+
+from ovnloom.sandbox import datacentre
+from ovnloom.sandbox import network as wires
+from ovnloom.sandbox.command import CommandFailed, run
+from ovnloom.sandbox.plan import GATEWAY, OUTSIDE, VLANS, in_vlan, in_vlan6
+from ovnloom.sandbox.ready import TooLate
+from tests.e2e.cluster import Cluster, Json, pod_of
+from tests.e2e.interfaces import hot_plug
+from tests.e2e.paths.network import CLOSED_PORT, DEFAULT_VPC, FAR_VLAN, NAMESPACE, NOTE, PORT, Addresses, Network, Pod, Server
+from tests.e2e.paths.probes import DATA_CENTRE, End, Probes
+from tests.e2e.paths.table import BY_NODE, Host, Place, Policy, WayIn, WayOut
+
+WITHOUT_READY = ("Namespace", "CustomResourceDefinition", "NetworkAttachmentDefinition", "Vlan", "Service")
+
+
+def family_of(address: str) -> str:
+    return "6" if ":" in address else "4"
+
+
+class Site:
+    def __init__(self, cluster: Cluster, network: Network, servers: Sequence[Server]) -> None:
+        self.cluster, self.network, self.servers = cluster, network, servers
+        self.userspace = not cluster.plan.machines
+        self.with_policies = False
+        self.vlans = sorted({FAR_VLAN, *(subnet.vlan for subnet in network.subnets.values() if subnet.vlan)})
+        self._macs: dict[str, str] = {}
+        self._join: dict[str, list[str]] = {}
+        self.probes: Probes
+
+    # who takes part
+
+    def pod(self, pod: Pod, *, bound: bool = False) -> End:
+        return End(pod.name, pod.node, self._macs[pod.name], pod.addresses, bound)
+
+    def server(self, server: Server) -> End:
+        return self.pod(server.pod, bound=True)
+
+    def node(self, name: str) -> End:
+        addresses = {family: self.cluster.node_address(name, family) for family in self.cluster.families}
+        return End(name, name, "/proc/self/ns/net", addresses)
+
+    def node_addresses(self, name: str) -> set[str]:
+        return {*self.node(name).addresses.values(), *self._join[name]}
+
+    def host(self, vlan: int) -> End:
+        return End(f"vlan{vlan}", DATA_CENTRE, self.space(f"vlan{vlan}"), self.network.vlan_block("", vlan).at(OUTSIDE))
+
+    def space(self, name: str) -> str:
+        return f"/run/netns/{self.cluster.plan.space(name)}"
+
+    def other_node(self, server: Server) -> str:
+        """With three nodes it is neither the Pod's nor the gateway."""
+        return next(node for node in self.network.nodes if node != server.pod.node)
+
+    def front_node(self, server: Server) -> str:
+        return self.other_node(server) if server.target.way_in == WayIn.NODE_PORT else server.pod.node
+
+    # its life
+
+    @contextmanager
+    def running(self) -> Iterator[Site]:
+        cluster, network, gateway = self.cluster, self.network, self.network.hosts[Host.GATEWAY]
+        with ExitStack() as undo:
+            for vlan in set(self.vlans) - set(VLANS.values()):
+                undo.callback(self._remove_vlan, vlan)
+                self._add_vlan(vlan)
+            undo.callback(cluster.kubectl, "label", "node", gateway, f"{NOTE}external-gw-")
+            cluster.kubectl("label", "node", gateway, f"{NOTE}external-gw=true")
+            undo.callback(self._remove_objects, len(cluster.api.created))
+            cluster.create(*network.base)
+            external = {key: network.default_vpc.spec[key] for key in ("enableExternal", "extraExternalSubnets")}
+            self.update("vpc", DEFAULT_VPC, spec=external)
+            self.wait_until_ready(network.base)
+            cluster.create(*network.pods)
+            self.wait_until_ready(network.pods, seconds=400)
+            cluster.create(*network.rules)
+            self._finish_pods()
+            self.wait_until_ready(network.rules)
+            self._read_annotated_addresses()
+            self.probes = Probes(cluster)
+            undo.callback(self.probes.close)
+            self._serve()
+            yield self
+
+    def add_policies(self) -> None:
+        self.cluster.create(*self.network.policies())
+        for server in self.network.with_policy(Policy.SECURITY_GROUP):
+            self.update("pod", server.pod.name, NAMESPACE, notes={f"{server.provider}.kubernetes.io/security_groups": "paths"})
+        for subnet, acls in self.network.subnet_acls().items():
+            self.update("subnet", subnet, spec={"acls": acls})
+        self.with_policies = True
+
+    def update(self, kind: str, name: str, namespace: str = "", *, spec: Json | None = None, notes: Json | None = None) -> None:
+        patch = {"spec": spec} if spec else {"metadata": {"annotations": notes}}
+        self.cluster.api.request("PATCH", self.cluster.api.resource(kind).path(namespace, name), patch)
+
+    def path(self, obj: Json) -> str:
+        meta = obj["metadata"]
+        return self.cluster.api.resource(f"{obj['apiVersion']} {obj['kind']}").path(meta.get("namespace", ""), meta["name"])
+
+    def ready(self, obj: Json) -> Json:
+        """Its condition Ready, if that is about the present ``spec``."""
+        stored = self.cluster.api.request("GET", self.path(obj))
+        generation, status = stored["metadata"].get("generation"), stored.get("status", {})
+        if obj["kind"] == "ProviderNetwork":
+            return {"status": str(status.get("ready")), "message": status}
+        conditions = (each for each in status.get("conditions") or () if each.get("observedGeneration", generation) == generation)
+        return next((each for each in conditions if each["type"] == "Ready"), {})
+
+    def wait_until_ready(self, objects: Iterable[Json], seconds: float = 120) -> None:
+        waiting = [obj for obj in objects if obj["kind"] not in WITHOUT_READY]
+
+        def none_waits() -> bool:
+            while waiting and self.ready(waiting[-1]).get("status") == "True":
+                waiting.pop()
+            return not waiting
+
+        try:
+            self.cluster.eventually(none_waits, "all objects Ready", seconds)
+        except TooLate:
+            conditions = {f"{obj['kind']} {obj['metadata']['name']}": self.ready(obj) for obj in waiting}
+            unready = [f"{name}: {condition.get('message')}" for name, condition in conditions.items() if condition.get("status") != "True"]
+            raise AssertionError("\n".join(["not Ready:", *unready])) from None
+
+    def _add_vlan(self, vlan: int) -> None:
+        plan, host, router_port = self.cluster.plan, f"vlan{vlan}", datacentre.router_port(vlan)
+        wires.make_space(plan.space(host))
+        datacentre.connect(plan, host, host, "eth0", vlan, OUTSIDE)
+        datacentre.connect(plan, router_port, "router", host, vlan, GATEWAY)
+        wires.ip(plan.space(host), *wires.route_lines(plan, in_vlan(vlan, GATEWAY), in_vlan6(vlan, GATEWAY)))
+        ports = [word for port in (host, router_port) for word in ("--", "add-port", datacentre.BRIDGE, port, f"tag={vlan}")]
+        run(datacentre.on_host(plan, "switch", "ovs-vsctl", *ports))
+
+    def _remove_vlan(self, vlan: int) -> None:
+        plan = self.cluster.plan
+        for port in (f"vlan{vlan}", datacentre.router_port(vlan)):
+            run(datacentre.on_host(plan, "switch", "sh", "-c", f"ovs-vsctl --if-exists del-port {port}; ip link del {port} || true"))
+        subprocess.run(["ip", "netns", "del", plan.space(f"vlan{vlan}")], check=False)
+
+    def _finish_pods(self) -> None:
+        """Does what Multus and keepalived would do, and reads what the cluster has chosen."""
+        cluster = self.cluster
+        pods = {obj["metadata"]["name"]: pod_of(obj) for obj in cluster.all("pod", NAMESPACE)}
+        self._macs = {name: pod.mac for name, pod in pods.items()}
+        self._join = {
+            node["metadata"]["name"]: node["metadata"]["annotations"][f"{NOTE}ip_address"].split(",") for node in cluster.all("node")
+        }
+
+        def plug_second(server: Server) -> None:
+            hot_plug(cluster, pods[server.pod.name], "net1", server.subnet.name)
+
+        with ThreadPoolExecutor(4) as pool:
+            list(pool.map(plug_second, (server for server in self.servers if server.target.place == Place.SECOND)))
+        self.read_fronts()
+
+    def read_fronts(self) -> None:
+        """The addresses of ways in that the cluster chooses."""
+        for server in self.servers:
+            if server.target.way_in in BY_NODE:
+                server.front = self.node(self.front_node(server)).addresses
+            elif server.target.way_in == WayIn.CLUSTER_IP:
+                server.front = by_family_of(self.cluster.get("service", server.pod.name, NAMESPACE)["spec"]["clusterIPs"])
+
+    def _read_annotated_addresses(self) -> None:
+        """An annotation names one address. Its OvnEip has one of the other family too."""
+        eips = [[address for key in ("v4Ip", "v6Ip") if (address := eip["status"].get(key))] for eip in self.cluster.all("ovn-eips")]
+        for server in self.servers:
+            if server.target.way_out in (WayOut.EIP, WayOut.SNAT):
+                server.outside = by_family_of(next(eip for eip in eips if set(server.outside.values()) <= set(eip)))
+
+    def _serve(self) -> None:
+        ends = [*map(self.server, self.servers), *map(self.host, self.vlans)]
+        for server in self.servers:
+            if server.target.way_in == WayIn.VIP:
+                ends.append(self.server(server)._replace(addresses=server.front))
+                self.probes.claim(ends[-1], "net1" if server.target.place == Place.SECOND else "eth0")
+        self.probes.serve(ends, (PORT, CLOSED_PORT))
+
+    def _remove_objects(self, first: int) -> None:
+        paths, self.cluster.api.created[first:] = self.cluster.api.created[first:], []
+        self.update("vpc", DEFAULT_VPC, spec={"enableExternal": None, "extraExternalSubnets": None})
+        crds = [path for path in paths if "/customresourcedefinitions/" in path]
+        for some in ([path for path in paths if path not in crds], crds):
+            for path in reversed(some):
+                try:
+                    self.cluster.api.request("DELETE", path, {"propagationPolicy": "Background"})
+                except CommandFailed as failed:
+                    assert failed.code == 404, failed
+            self.cluster.delete_paths(some)
+
+
+def by_family_of(addresses: Iterable[str]) -> Addresses:
+    return {family_of(address): address for address in addresses}

@@ -1,0 +1,72 @@
+"""Real packets on all paths of ``table.py``, there and back, judged by ``model.py``.
+
+The tests of a batch run in their order on one network.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+
+import pytest
+
+from tests.e2e.cluster import Cluster
+from tests.e2e.paths import changes, model
+from tests.e2e.paths.model import Case
+from tests.e2e.paths.network import Network
+from tests.e2e.paths.probes import Outcome
+from tests.e2e.paths.report import report
+from tests.e2e.paths.site import Site
+from tests.e2e.paths.table import covering
+from tests.e2e.paths.traces import disagreements
+from tests.thorough import on_demand
+
+BATCHES = 4  # of triples, so that the nodes have room for their Pods
+ROUNDS = 6  # of three seconds each at least: time for rules and health checks to reach all nodes
+pytestmark = on_demand
+Batch = tuple[Site, changes.Pairs]
+
+
+@pytest.fixture(scope="module", params=["pairs", *(f"triples-{number}" for number in range(BATCHES))])
+def batch(cluster: Cluster, request: pytest.FixtureRequest) -> Iterator[Batch]:
+    targets = covering(2) if request.param == "pairs" else covering(3)[int(request.param[-1]) :: BATCHES]
+    network = Network(targets, cluster.families, cluster.plan.nodes)
+    pairs = changes.add_twins(network)
+    with Site(cluster, network, [*network.servers, *(twin for _, twin in pairs)]).running() as site:
+        yield site, pairs
+
+
+def all_cases(site: Site) -> list[Case]:
+    return [case for server in site.network.servers for case in model.cases(site, server)]
+
+
+def wrong_ones(site: Site, cases: Sequence[Case]) -> list[tuple[Case, str]]:
+    """Those of *cases* that are wrong in every round, and those about which a trace says something else."""
+    outcomes: dict[int, Outcome] = {}
+    left = list(range(len(cases)))
+    for _ in range(ROUNDS):
+        outcomes |= zip(left, site.probes.ask([cases[index].request for index in left]), strict=True)
+        left = [index for index in left if cases[index].fault(outcomes[index])]
+    small = [index for index, case in enumerate(cases) if not case.request.size]  # a trace knows no sizes
+    untrue = disagreements(site, [cases[index] for index in small], [outcomes[index] for index in small])
+    return [(cases[index], cases[index].fault(outcomes[index])) for index in left] + untrue
+
+
+def test_requests_and_replies_arrive(batch: Batch) -> None:
+    site, _ = batch
+    cases = all_cases(site)
+    wrong = wrong_ones(site, cases)
+    assert not wrong, report(wrong, cases)
+
+
+def test_open_connections_follow_a_change(batch: Batch) -> None:
+    site, pairs = batch
+    wrong = list(changes.faults(site, pairs))
+    assert not wrong, report(wrong, all_cases(site))
+
+
+def test_they_arrive_under_policies(batch: Batch) -> None:
+    site, _ = batch
+    site.add_policies()
+    cases = all_cases(site)
+    wrong = wrong_ones(site, cases)
+    assert not wrong, report(wrong, cases)

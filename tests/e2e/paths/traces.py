@@ -1,0 +1,56 @@
+"""Compares what ``kubectl ko trace`` says about each case with what became of the real packet."""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Sequence
+
+from ovnloom.sandbox.cluster import ko_argv
+from ovnloom.sandbox.command import run
+from ovnloom.sandbox.plan import bracketed
+from tests.e2e.cluster import Json
+from tests.e2e.paths.model import Case
+from tests.e2e.paths.network import NAMESPACE
+from tests.e2e.paths.probes import DATA_CENTRE, Outcome, Request
+from tests.e2e.paths.site import Site
+
+MOST_UNDECIDED = 0.01  # of all cases
+REQUEST_ONLY = ("reply lost", "reply from another address")
+
+
+def disagreements(site: Site, cases: Sequence[Case], outcomes: Sequence[Outcome]) -> list[tuple[Case, str]]:
+    """The cases whose verdict differs from their real outcome. Those that the trace leaves undecided count only if they are many."""
+    questions = [question(case.request) for case in cases]
+    lines = run(ko_argv(site.cluster.plan, "trace", "--stdin"), stdin="\n".join(dict.fromkeys(questions)), timeout=300).splitlines()
+    answers = {answer["question"]: answer for answer in map(json.loads, lines)}
+    wrong, undecided = [], []
+    for case, asked, outcome in zip(cases, questions, outcomes, strict=True):
+        answer = answers[asked]
+        if "error" in answer:
+            wrong.append((case, f"trace refuses the question ({asked}: {answer['error']})"))
+        elif answer["verdict"] == "unknown" or answer["needsRoute"]:
+            undecided.append((case, f"trace cannot tell ({asked}: {answer['reason'] or 'it needs a route to ' + answer['needsRoute']})"))
+        elif not any(agrees(said, case, outcome) for said in (answer, *answer["alternatives"])):
+            said = f"{answer['reaches']} sees {answer['seenSource']}. {answer['reason']}"
+            wrong.append((case, f"trace says {answer['verdict']} ({asked}: {said}; really {outcome})"))
+    return wrong + (undecided if len(undecided) > MOST_UNDECIDED * len(cases) else [])
+
+
+def question(request: Request) -> str:
+    client = request.client
+    if client.bound or client.machine == DATA_CENTRE:
+        source = client.addresses[request.family]
+    else:
+        source = f"node/{client.name}" if client.name == client.machine else f"{NAMESPACE}/{client.name}"
+    target = f"{bracketed(request.address)}:{request.port}" if request.port else request.address
+    return f"{source} {target} {request.protocol}"
+
+
+def agrees(said: Json, case: Case, outcome: Outcome) -> bool:
+    if (said["verdict"] == "allowed") == bool(outcome.failure):
+        return False
+    no_handshake = said["verdict"] in REQUEST_ONLY and case.request.protocol == "tcp"  # then no server hears of the request
+    if no_handshake or not said["reaches"]:
+        return not outcome.seen
+    receiver = case.receiver if said["reaches"] == "host" else said["reaches"].rpartition("/")[2]
+    return outcome.seen == {receiver: said["seenSource"]}
