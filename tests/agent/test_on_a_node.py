@@ -273,8 +273,12 @@ async def test_add_makes_the_interface(bed: Bed, netns: str) -> None:
 
 async def test_a_repeated_add_gives_the_switch_the_new_device(bed: Bed, netns: str) -> None:
     bed.pod()
-    for _ in range(2):
-        assert (await bed.add(netns)).status == 200
+    assert (await bed.add(netns)).status == 200
+    switch, again = bed.agent.switch, asyncio.create_task(bed.call("add", netns))
+    first = switch.ports[PORT].uuid
+    await asyncio.wait_for(switch.changes.wait_until(lambda: PORT in switch.ports and switch.ports[PORT].uuid != first), PATIENCE)
+    await bed.installed()
+    assert (await again).status == 200
     inside = Path(netns).name
     sh("ip", "-n", inside, "neighbour", "replace", "10.16.0.1", "lladdr", "0a:00:00:00:00:01", "dev", "eth0")
     sh("ip", "netns", "exec", inside, "bash", "-c", "echo >/dev/udp/10.16.0.1/9")

@@ -40,6 +40,10 @@ def entered(path: str) -> Iterator[None]:
         LIBC.setns(HOME, CLONE_NEWNET)
 
 
+def ip(*words: str) -> None:
+    subprocess.run(["ip", *words], check=True)
+
+
 def mac_of(interface: str) -> bytes:
     with socket.socket() as sock:
         return fcntl.ioctl(sock, SIOCGIFHWADDR, struct.pack("256s", interface.encode()))[18:24]
@@ -94,10 +98,10 @@ class Probe:
             mac = mac_of(interface)
             for address in addresses:
                 options = ["nodad", "preferred_lft", "0"] if ":" in address else []
-                subprocess.run(["ip", "address", "replace", address, "dev", interface, *options], check=True)
+                ip("address", "replace", address, "dev", interface, *options)
                 if interface != "eth0":  # as docs/attachments.md asks
                     table = str(111000 + socket.if_nametoindex(interface))
-                    subprocess.run(["ip", "-6" if ":" in address else "-4", "rule", "add", "from", address, "table", table], check=True)
+                    ip("-6" if ":" in address else "-4", "rule", "add", "from", address, "table", table)
                 if ":" in address:
                     with socket.socket(socket.AF_INET6, socket.SOCK_RAW, socket.IPPROTO_ICMPV6) as sock:
                         sock.setsockopt(socket.IPPROTO_IPV6, socket.IPV6_MULTICAST_HOPS, 255)
