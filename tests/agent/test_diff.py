@@ -221,7 +221,7 @@ def test_what_is_no_network_or_no_chain_never_reaches_nft() -> None:
         (OvsExternalId("speed", 7), "open_vswitch external_ids:speed: Expected `str`, got `int`"),  # type: ignore[arg-type]
         (NftSet("s", 4, frozenset({"2001:db8::1"})), "nft set s is for IPv4: 2001:db8::1/128 is none"),
         (NftSet("s", 4, frozenset({"everybody"})), "is not a CIDR block"),
-        (NftRule("output", 1, "accept"), "there is no chain output; use one of prerouting"),
+        (NftRule("egress", 1, "accept"), "there is no chain egress; use one of prerouting"),
         (Address("lo", "10.0.0.1"), "is not a CIDR block"),
     ],
 )

@@ -279,14 +279,15 @@ async def test_a_repeated_add_gives_the_switch_the_new_device(bed: Bed, netns: s
     await asyncio.wait_for(switch.changes.wait_until(lambda: PORT in switch.ports and switch.ports[PORT].uuid != first), PATIENCE)
     await bed.installed()
     assert (await again).status == 200
-    inside = Path(netns).name
+    inside, bridge, match = Path(netns).name, f"unix:{bed.node.home}/br-int.mgmt", "udp,tp_dst=9"
     sh("ip", "-n", inside, "neighbour", "replace", "10.16.0.1", "lladdr", "0a:00:00:00:00:01", "dev", "eth0")
-    sh("ip", "netns", "exec", inside, "bash", "-c", "echo >/dev/udp/10.16.0.1/9")
+    bed.node.run("ovs-ofctl", "add-flow", bridge, f"{match},actions=drop")
 
-    def has_read_it() -> bool:
-        return "0a:00:00:00:00:01" in bed.node.run("ovs-appctl", "-t", f"{bed.node.home}/vswitchd.ctl", "dpctl/dump-flows")
+    def has_read_one() -> bool:
+        sh("ip", "netns", "exec", inside, "bash", "-c", "echo >/dev/udp/10.16.0.1/9")
+        return "n_packets=0," not in bed.node.run("ovs-ofctl", "dump-flows", bridge, match)
 
-    await asyncio.to_thread(wait, has_read_it, "flow of the pod's packet")
+    await asyncio.to_thread(wait, has_read_one, "packet of the pod in the switch")
 
 
 async def test_hook_pod_routes_gives_a_pod_its_routes(bed: Bed, netns: str) -> None:

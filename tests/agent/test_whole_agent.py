@@ -110,7 +110,6 @@ async def test_a_node_says_how_it_is_in_physical_networks(a_node: Node, api: Api
     for name, nic in (("office", "eth1"), ("far", "eth7")):
         network = {"apiVersion": "kubeovn.io/v1", "kind": "ProviderNetwork", "metadata": {"name": name}, "spec": {"defaultInterface": nic}}
         await asyncio.to_thread(api.request, "POST", path, network)
-    sh("ip", "link", "set", "wire", "up")  # else eth1 has no carrier
     missing = {"far err_mesg": "the node has no NIC eth7; NICs that are not in an Open vSwitch bridge: wire"}
     ready = {"office ready": "true", "office interface": "eth1", "office mtu": "1600"}
     async with daemon(a_node, api, tmp_path) as agent:

@@ -6,7 +6,7 @@ from collections.abc import Iterator
 from enum import StrEnum
 from typing import NamedTuple
 
-from tests.e2e.paths.network import CLOSED_PORT, FAR_VLAN, PORT, Addresses, Server
+from tests.e2e.paths.network import CLOSED_PORT, DEFAULT_VPC, FAR_VLAN, PORT, Addresses, Server
 from tests.e2e.paths.probes import End, Outcome, Request
 from tests.e2e.paths.site import Site
 from tests.e2e.paths.table import (
@@ -92,9 +92,15 @@ def requests(site: Site, server: Server, way: WayIn | None, client: End, address
         yield Request(client, address, port, "udp")
         if whole_address and policy != Policy.ITSELF:  # a NetworkPolicy cannot name ICMP
             yield Request(client, address, 0, "icmp")
-        loses_fragments = not whole_address or policy in BY_PORT or (server.target.way_in == WayIn.DISTRIBUTED_FIP and ":" not in address)
-        if not (site.userspace and loses_fragments):
+        lost = not whole_address or policy in BY_PORT or is_lost_at_fip(server, way, client, address)
+        if not (site.userspace and lost):  # fragments: limits of that datapath
             yield Request(client, address, port, "udp", LARGE[server.target.mtu])
+
+
+def is_lost_at_fip(server: Server, way: WayIn | None, client: End, address: str) -> bool:
+    if ":" not in address:
+        return server.target.way_in == WayIn.DISTRIBUTED_FIP and way != WayIn.ADDRESS
+    return way in FLOATING & BY_ROUTER and server.target.mtu == Mtu.SMALLER and client.name.startswith(DEFAULT_VPC)
 
 
 def peers(site: Site, server: Server, way: WayIn) -> dict[Peer, End]:
