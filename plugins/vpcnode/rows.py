@@ -15,8 +15,8 @@ from ovnloom.sdk.names import node_addresses
 FROM_NODE = reserve_priority("ACL", 3000, "traffic between a pod and its node")
 POLICIES_TIER = 2  # of ACLs: that of NetworkPolicies
 TO_NODE = reserve_priority("Logical_Router_Policy", 30010, "in a custom Vpc: replies to probes, and to DNS and the API server by the node")
-LABEL_PRIORITY = reserve_priority("ACL", 12, "labels connections from a node to its pods in custom Vpcs; no verdict")
-MARK_PRIORITY = reserve_priority("QoS", 101, "marks the replies of pods in custom Vpcs to their node")
+LABEL_PRIORITY = reserve_priority("ACL", 8, "labels connections from a node to its pods in custom Vpcs; no verdict")
+MARK_PRIORITY = reserve_priority("QoS", 141, "marks the replies of pods in custom Vpcs to their node")
 REPLY = 0x80  # the label of such connections, and ``pkt.mark`` of their replies. Neither kube-proxy nor portmap uses this bit
 
 

@@ -45,8 +45,9 @@ MONITOR = "vpc_nat_gw_gw"
 BGP = {"enabled": True, "asn": 65000, "remoteAsn": 65001, "neighbors": ["198.51.100.1"]}
 
 
-def routes(cluster: FakeCluster) -> dict[str, str]:
-    return {one.destination: f"{one.hops[0].link} {one.hops[0].gateway}" for one in state(cluster) if isinstance(one, PodRoute)}
+def routes(cluster: FakeCluster, table: int = 254) -> dict[str, str]:
+    found = (one for one in state(cluster) if isinstance(one, PodRoute) and one.table == table)
+    return {one.destination: f"{one.hops[0].link} {one.hops[0].gateway}" for one in found}
 
 
 def workloads(cluster: FakeCluster) -> list[str]:
@@ -84,6 +85,7 @@ def test_routes_lead_to_the_vpc_and_outside() -> None:
             "fd00:3::/64": "eth0 fd00:1::1",
         },
     }
+    assert routes(cluster, table=1000)["10.0.2.0/24"] == "net1 198.51.100.1", "for replies to what came from outside"
 
 
 def test_routes_into_a_subnet_have_its_mtu() -> None:
