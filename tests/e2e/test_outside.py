@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 from collections.abc import Iterator
+from contextlib import suppress
 
 import pytest
 
@@ -116,8 +117,15 @@ def test_annotations_of_pods_in_the_default_vpc(outside: Cluster, namespace: str
         )
         outside.eventually(lambda: answer(outside, f"{BY_NOTE}:{PORT}/hostname") == "reached", "the Pod at its address outside")
         seen = outside.pod(namespace, "seen")
-        asked = f"http://{FOR_ONE}:{PORT}/clientip"
-        outside.eventually(lambda: outside.inside(seen, "curl", "-s", "-m", "5", asked).startswith(FROM_NOTE), "the Pod seen so")
+        ask = ("curl", "-s", "-m", "5", f"http://{BY_NOTE}:{PORT}/clientip")
+        outside.eventually(lambda: outside.inside(seen, *ask).startswith(f"{seen.addresses['4']}:"), "the Pod's own address within its Vpc")
+
+        def host_has_answered() -> bool:
+            with suppress(CommandFailed):  # nothing listens there
+                outside.inside(seen, "curl", "-s", "-m", "2", f"http://{HOST}:9")
+            return "lladdr" in run(datacentre.on_host(outside.plan, "vlan10", "ip", "neighbour", "show", FROM_NOTE), timeout=60)
+
+        outside.eventually(host_has_answered, "the Pod's external address at a host")
     finally:
         outside.delete("pod", "reached", "seen", namespace=namespace)
         outside.kubectl("patch", "vpc", "ovn-cluster", "--type=merge", "-p", json.dumps({"spec": {"enableExternal": None}}))
