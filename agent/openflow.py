@@ -1,4 +1,7 @@
-"""The few messages of OpenFlow 1.3 with which the agent keeps flows of its own in a bridge. Pure."""
+"""The few messages of OpenFlow 1.3 with which the agent keeps flows of its own in a bridge. Pure.
+
+Fields and actions are those of ovs-fields(7) and ovs-actions(7).
+"""
 
 from __future__ import annotations
 
@@ -7,32 +10,48 @@ from collections.abc import Mapping
 from typing import NamedTuple
 
 HELLO, ERROR, ECHO_REQUEST, ECHO_REPLY, FLOW_REMOVED = 0, 1, 2, 3, 11
-_FLOW_MOD, _SET_ASYNC = 14, 28
+_SET_CONFIG, _FLOW_MOD, _SET_ASYNC = 9, 14, 28
 _ADD, _DELETE, _NOBODY = 0, 3, 0xFFFFFFFF
 _TELL_REMOVAL = 1
 HEADER = struct.Struct("!BBHI")  # version, type, length of the whole message, number of the request
 
-# Fields of packets: the number in OXM and the size in bytes. A field comes after those that it depends on.
+_BASIC, _NICIRA = 0x8000, 1
+# Fields of packets: class and number in OXM, and the size in bytes. A field comes after those that it depends on.
 _FIELDS = {
-    "in_port": (0, 4),
-    "metadata": (2, 8),
-    "eth_type": (5, 2),
-    "ip_proto": (10, 1),
-    "udp_src": (15, 2),
-    "udp_dst": (16, 2),
-    "icmpv4_type": (19, 1),
-    "icmpv6_type": (29, 1),
-    "tunnel_id": (38, 8),
+    "in_port": (_BASIC, 0, 4),
+    "metadata": (_BASIC, 2, 8),
+    "eth_type": (_BASIC, 5, 2),
+    "ip_proto": (_BASIC, 10, 1),
+    "udp_src": (_BASIC, 15, 2),
+    "udp_dst": (_BASIC, 16, 2),
+    "icmpv4_type": (_BASIC, 19, 1),
+    "icmpv6_type": (_BASIC, 29, 1),
+    "tunnel_id": (_BASIC, 38, 8),
+    "reg0": (_NICIRA, 0, 4),
+    "reg10": (_NICIRA, 10, 4),
+    "reg13": (_NICIRA, 13, 4),
+    "ip_frag": (_NICIRA, 26, 1),
+    "ct_state": (_NICIRA, 105, 4),
+    "ct_zone": (_NICIRA, 106, 2),
 }
 
 
+class Bits(NamedTuple):
+    """A value of which only the bits in *mask* count."""
+
+    value: int
+    mask: int
+
+
 class Flow(NamedTuple):
-    """A flow of table 0. Packets that *match* are dropped or, if it has *metadata*, get this and go through the table once more."""
+    """Without *actions*, packets that *match* are dropped. The switch tells when a flow that is *watched* is deleted."""
 
     cookie: int
     priority: int
-    match: Mapping[str, int]
-    metadata: int = 0
+    match: Mapping[str, int | Bits]
+    actions: bytes = b""
+    table: int = 0
+    watched: bool = False
 
 
 def message(kind: int, body: bytes = b"", number: int = 0) -> bytes:
@@ -45,28 +64,55 @@ def hear_of_removed_flows() -> bytes:
     return message(_SET_ASYNC, struct.pack("!6I", 0, 0, 0, 0, deleted, deleted))
 
 
+def match_ports_of_fragments() -> bytes:
+    """The mode ``nx-match`` of the bridge. Otherwise all fragments have the port 0 in a lookup, even the first."""
+    return message(_SET_CONFIG, struct.pack("!HH", 3, 128))  # with a miss_send_len of 0, no removal would be told
+
+
 def add(flow: Flow) -> bytes:
-    """Its removal is told, unless it has *metadata*."""
-    if not flow.metadata:
-        return _flow_mod(flow, _ADD, _TELL_REMOVAL, b"")
-    resubmit = struct.pack("!HHIHHB3x", 0xFFFF, 16, 0x2320, 14, 0xFFF8, 0)  # to table 0, with the port that it came from
-    actions = struct.pack("!HH", 25, 16) + _field("metadata", flow.metadata) + resubmit
-    return _flow_mod(flow, _ADD, 0, struct.pack("!HH4x", 4, 8 + len(actions)) + actions)
+    instructions = struct.pack("!HH4x", 4, 8 + len(flow.actions)) + flow.actions if flow.actions else b""
+    return _flow_mod(flow, _ADD, _TELL_REMOVAL if flow.watched else 0, instructions)
 
 
 def delete(cookie: int) -> bytes:
-    """Deletes all flows with *cookie*."""
+    """Deletes all flows with *cookie* from table 0."""
     return _flow_mod(Flow(cookie, 0, {}), _DELETE, 0, b"", mask=2**64 - 1)
+
+
+def set_field(name: str, value: int | Bits) -> bytes:
+    field = _field(name, value)
+    return _extension(33, field + bytes(-(10 + len(field)) % 8))  # the standard action takes no mask in this version
+
+
+def resubmit(table: int, *, ct: bool = False) -> bytes:
+    """With *ct*, the lookup takes addresses, protocol and ports from the first packet of the connection. The packet stays as it is."""
+    same_port = 0xFFF8
+    return _extension(44 if ct else 14, struct.pack("!HB3x", same_port, table))
+
+
+def ct(zone: int, table: int) -> bytes:
+    """Looks for the packet's connection in *zone*, creates none, and goes on in *table*."""
+    return _extension(35, struct.pack("!6xHB5x", zone, table))
+
+
+def ct_clear() -> bytes:
+    return _extension(43, bytes(6))
+
+
+def _extension(subtype: int, body: bytes) -> bytes:
+    return struct.pack("!HHIH", 0xFFFF, 10 + len(body), 0x2320, subtype) + body
 
 
 def _flow_mod(flow: Flow, command: int, flags: int, instructions: bytes, *, mask: int = 0) -> bytes:
     fields = b"".join(_field(name, flow.match[name]) for name in _FIELDS if name in flow.match)
     match = struct.pack("!HH", 1, 4 + len(fields)) + fields
     match += bytes(-len(match) % 8)
-    head = struct.pack("!QQBBHHHIIIH2x", flow.cookie, mask, 0, command, 0, 0, flow.priority, _NOBODY, _NOBODY, _NOBODY, flags)
+    head = struct.pack("!QQBBHHHIIIH2x", flow.cookie, mask, flow.table, command, 0, 0, flow.priority, _NOBODY, _NOBODY, _NOBODY, flags)
     return message(_FLOW_MOD, head + match + instructions)
 
 
-def _field(name: str, value: int) -> bytes:
-    number, size = _FIELDS[name]
-    return struct.pack("!HBB", 0x8000, number << 1, size) + value.to_bytes(size, "big")
+def _field(name: str, value: int | Bits) -> bytes:
+    group, number, size = _FIELDS[name]
+    masked = isinstance(value, Bits)
+    body = b"".join(part.to_bytes(size, "big") for part in (value if isinstance(value, Bits) else (value,)))
+    return struct.pack("!HBB", group, number << 1 | masked, len(body)) + body

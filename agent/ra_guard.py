@@ -9,18 +9,17 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Mapping
-from pathlib import Path
 
 import structlog
 
 from ovnloom.agent import openflow, ovs
 from ovnloom.agent.attachment import PublishedAttachment
+from ovnloom.agent.flow_keeper import FlowKeeper
 from ovnloom.agent.ip_object import IpObjects
 from ovnloom.agent.openflow import Flow
 from ovnloom.agent.ovs import Switch
 from ovnloom.core import tenants
 from ovnloom.core.attachments import pod_in_network
-from ovnloom.core.desired.host import BRIDGE
 from ovnloom.core.kube import backoff
 from ovnloom.core.kube.cache import Cache
 from ovnloom.core.kube.kinds import Ip, Pod
@@ -30,7 +29,6 @@ log = structlog.get_logger()
 
 ROUTER = "ovnloom-router"  # in external_ids of an interface, "true": the pod may say all that
 _DROPPED, _LET_PASS = 0x6F766E6C6F6F6D01, 0x6F766E6C6F6F6D02  # cookies
-_LONGEST_PAUSE = 10.0  # seconds between two connections
 _PRIORITY = 40000  # more than that of any flow of OVN there
 _IPV4, _IPV6, _ICMP, _UDP, _ICMPV6 = {"eth_type": 0x0800}, {"eth_type": 0x86DD}, {"ip_proto": 1}, {"ip_proto": 17}, {"ip_proto": 58}
 _OF_ROUTERS = (
@@ -41,7 +39,7 @@ _OF_ROUTERS = (
     _IPV6 | _UDP | {"udp_src": 547, "udp_dst": 546},
 )
 # Not those from a tunnel: the sender's node has looked at them. Not those with metadata: see _exception.
-GUARD = tuple(Flow(_DROPPED, _PRIORITY, {**packets, "tunnel_id": 0, "metadata": 0}) for packets in _OF_ROUTERS)
+GUARD = tuple(Flow(_DROPPED, _PRIORITY, {**packets, "tunnel_id": 0, "metadata": 0}, watched=True) for packets in _OF_ROUTERS)
 
 
 def router_id(attachment: PublishedAttachment, ip: Ip) -> Mapping[str, str]:
@@ -81,58 +79,25 @@ async def _mark(port: str, pod: Pod, switch: Switch, ip_objects: IpObjects) -> N
 
 def _exception(port: int) -> Flow:
     """What comes from *port* passes the flows above. OVN's own flow for the port then sets other metadata."""
-    return Flow(_LET_PASS, _PRIORITY + 1, {"in_port": port, "metadata": 0}, metadata=1)
+    return Flow(_LET_PASS, _PRIORITY + 1, {"in_port": port, "metadata": 0}, openflow.set_field("metadata", 1) + openflow.resubmit(0))
 
 
 class RaGuard:
-    """Keeps the flows in the bridge: ovn-controller deletes all flows when it starts, and the switch forgets them."""
+    """Keeps the flows in the bridge."""
 
     def __init__(self, switch: Switch) -> None:
         self._switch = switch
-        self._path = Path(switch.endpoint.removeprefix("unix:")).with_name(f"{BRIDGE}.mgmt")
-        self._writer: asyncio.StreamWriter | None = None
+        self._keeper = FlowKeeper(switch, "ra_guard", self._messages)
         self._routers: frozenset[int] = frozenset()
         switch.changes.listen(self._ports_changed)
 
     async def run(self) -> None:
         """Runs until cancelled."""
-        failures, loop = 0, asyncio.get_running_loop()
-        while True:
-            await self._switch.changes.wait_until(lambda: self._switch.connected and BRIDGE in self._switch.bridges)
-            try:
-                began = loop.time()
-                reader, self._writer = await asyncio.open_unix_connection(self._path)
-                try:
-                    self._writer.write(openflow.message(openflow.HELLO) + openflow.hear_of_removed_flows())
-                    self._write_flows()
-                    await self._listen(reader, self._writer)
-                finally:
-                    if loop.time() - began > _LONGEST_PAUSE:  # it was of use: a switch that hangs up at once is no better than none
-                        failures = 0
-                    self._writer.close()
-                    self._writer = None
-            except (OSError, asyncio.IncompleteReadError) as error:
-                failures += 1
-                log.warning("ra_guard.interrupted", socket=str(self._path), reason=str(error))
-            except Exception:  # pods come and go all the same
-                failures += 1
-                log.exception("ra_guard.failed")
-            await asyncio.sleep(backoff.delay(failures, first=0.2, most=_LONGEST_PAUSE))
-
-    async def _listen(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
-        while True:
-            _, kind, length, number = openflow.HEADER.unpack(await reader.readexactly(openflow.HEADER.size))
-            body = await reader.readexactly(length - openflow.HEADER.size)
-            if kind == openflow.ECHO_REQUEST:
-                writer.write(openflow.message(openflow.ECHO_REPLY, body, number))
-            elif kind == openflow.FLOW_REMOVED:
-                self._write_flows()
-            elif kind == openflow.ERROR:
-                log.error("ra_guard.refused", error=body[:4].hex())
+        await self._keeper.run()
 
     def _ports_changed(self) -> None:
-        if self._writer and self._allowed() != self._routers:
-            self._write_flows()
+        if self._allowed() != self._routers:
+            self._keeper.write()
 
     def _allowed(self) -> frozenset[int]:
         """The numbers of ports that may say all that: those of pods that route for others, and those to networks outside."""
@@ -141,8 +106,7 @@ class RaGuard:
             port.number for port in ports if port.number > 0 and (port.type == "patch" or port.external_ids.get(ROUTER) == "true")
         )
 
-    def _write_flows(self) -> None:
-        assert self._writer is not None
+    def _messages(self) -> bytes:
         self._routers = self._allowed()
         exceptions = map(openflow.add, map(_exception, sorted(self._routers)))
-        self._writer.write(b"".join([*map(openflow.add, GUARD), openflow.delete(_LET_PASS), *exceptions]))
+        return b"".join([*map(openflow.add, GUARD), openflow.delete(_LET_PASS), *exceptions])

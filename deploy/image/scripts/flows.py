@@ -26,7 +26,7 @@ MAX_AGE = 600  # seconds; after that the cluster has changed too much for saved 
 SAVE_TIMEOUT = 10.0  # seconds that a switch may be silent when it is asked for its flows
 
 HEADER = struct.Struct("!BBHI")  # version, type, length, xid
-HELLO, ERROR, ECHO_REQUEST, ECHO_REPLY, EXPERIMENTER, SET_CONFIG = 0, 1, 2, 3, 4, 9
+HELLO, ERROR, ECHO_REQUEST, ECHO_REPLY, EXPERIMENTER, GET_CONFIG, CONFIG_REPLY, SET_CONFIG = 0, 1, 2, 3, 4, 7, 8, 9
 FLOW_REMOVED, FLOW_MOD, GROUP_MOD, MULTIPART_REQUEST, MULTIPART_REPLY, BARRIER_REQUEST, BARRIER_REPLY, METER_MOD = (
     11,
     14,
@@ -210,7 +210,9 @@ def restore(pid: str) -> bool:
 
 def await_replaced() -> None:
     bridge = Bridge()
-    bridge.socket.sendall(message(SET_CONFIG, struct.pack("!HH", 0, 128)))  # with a miss_send_len it is told of removed flows
+    bridge.socket.sendall(message(GET_CONFIG))
+    flags = bridge.receive(CONFIG_REPLY)[1][:2]  # the agent says in them how the bridge treats fragments
+    bridge.socket.sendall(message(SET_CONFIG, flags + struct.pack("!H", 128)))  # with a miss_send_len it is told of removed flows
     if bridge.flows(MARKER_TABLE):
         while bridge.receive(FLOW_REMOVED)[1][8:16] != struct.pack("!Q", MARKER_COOKIE):
             pass

@@ -49,6 +49,10 @@ restore_flows() { # sets `restored` to 0 if there were any; fails if the switch 
   restored=$?
   ((restored < 2))
 }
+accept_small_fragments() { # by default, connection tracking in userspace refuses those of links with an MTU below 1200
+  ovs-appctl -T 10 -t "$R/ovs-vswitchd.$1.ctl" dpctl/ipf-set-min-frag netdev@ovs-netdev v4 400 >/dev/null ||
+    log "the switch may drop IPv4 fragments of less than 1200 bytes"
+}
 
 prepare_switch() {
   rm -f $RESTORED
@@ -76,6 +80,7 @@ started_switch() {
   fi
   kill -0 "$1" 2>/dev/null && retry "$1" vsctl "${release[@]}" || return 1
   [ -z "$TUNNEL_NIC" ] || take_addresses "$1"
+  [ "$DATAPATH_TYPE" = system ] || accept_small_fragments "$1"
   touch $RESTORED
   retry "$1" ./flows.py replaced || return 1
   decide ready || return 0

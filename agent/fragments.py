@@ -1,0 +1,102 @@
+"""Lets OVN see the ports of UDP fragments on the userspace datapath.
+
+Connection tracking in the kernel hands on the reassembled datagram. In userspace it hands on the fragments, which have no ports, so they
+miss every load balancer, ACL and router policy that names one. But each of them carries the addresses and ports of its connection. The
+flows here stand before OVN's in the stages that match ports, and repeat the lookup with those. All fragments of a datagram then get the
+verdict of the whole, and no packet is changed.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping
+
+from ovnloom.agent import openflow
+from ovnloom.agent.flow_keeper import FlowKeeper
+from ovnloom.agent.openflow import Bits, Flow
+from ovnloom.agent.ovs import Switch
+
+# The OpenFlow tables of OVN's stages (ovn-northd(8)). Switches and routers share them.
+MATCH_PORTS = {
+    "ls_in_acl_eval": 16,
+    "ls_in_qos": 19,
+    "ls_in_lb_aff_check": 20,
+    "ls_in_lb": 21,
+    "ls_in_acl_after_lb_eval": 26,
+    "ls_out_acl_eval": 51,
+    "ls_out_qos": 54,
+    "lr_in_lb_aff_check": 16,
+    "lr_in_dnat": 17,
+    "lr_in_policy": 25,
+    "lr_in_gw_redirect": 32,
+    "lr_out_undnat": 46,
+}
+LS_IN_STATEFUL, LS_OUT_PRE_ACL = 29, 47
+
+_COOKIE = 0x6F766E6C6F6F6D04
+_PRIORITY = 65533  # OVN has more only where it skips a stage
+_ZONE = 65534  # stays empty, so a packet is the first of its connection there
+
+_RELATED, _REPLY, _INVALID, _TRACKED, _DNAT = (1 << bit for bit in (2, 3, 4, 5, 7))  # of ct_state
+_UNTRACKED = {"ct_state": Bits(0, _TRACKED)}
+_COMMIT, _DROP, _BLOCK = 1 << 1, 1 << 9, 1 << 10  # in reg0 of a switch: to commit; if an ACL denies, to drop, or to mark the connection too
+_ROUTED = 1 << 0  # OVN's flags.loopback, in reg10
+_SEEN, _FROM_TUNNEL = 1 << 26, 1 << 27  # unused there; OVN clears the flags on the way to the next switch or router
+
+_IPV4_UDP, _IPV6, _ANY_FRAGMENT = {"eth_type": 0x0800, "ip_proto": 17}, {"eth_type": 0x86DD}, {"ip_frag": Bits(1, 1)}
+_FRAGMENTS = ({**_IPV4_UDP, **_ANY_FRAGMENT}, {**_IPV6, **_ANY_FRAGMENT})  # later fragments of IPv6 do not show their protocol
+# Neither matches in the second lookup, which has a port and a protocol.
+_LATER_FRAGMENTS = ({**_IPV4_UDP, **_ANY_FRAGMENT, "udp_dst": 0}, {**_IPV6, "ip_frag": Bits(3, 3), "ip_proto": 44})
+
+
+async def run(switch: Switch) -> None:
+    """Runs until cancelled. On the kernel's datapath it does nothing."""
+    await switch.changes.wait_until(lambda: switch.userspace)
+    first, *others = [*_lookups(), *_own_zone()]
+    messages = b"".join([openflow.match_ports_of_fragments(), *map(openflow.add, [first._replace(watched=True), *others])])
+    await FlowKeeper(switch, "fragments", lambda: messages if switch.userspace else b"").run()
+
+
+def _lookups() -> Iterator[Flow]:
+    """For later fragments that have the addresses and ports with which their connection began."""
+    for table in sorted(set(MATCH_PORTS.values())):
+        # ACLs before load balancing have judged the connection by its VIP.
+        translated = 0 if table == MATCH_PORTS["ls_in_acl_eval"] else _DNAT
+        state = Bits(_TRACKED, _TRACKED | _INVALID | _RELATED | _REPLY | translated)
+        for packets in _LATER_FRAGMENTS:
+            yield Flow(_COOKIE, _PRIORITY, {**packets, "ct_state": state}, openflow.resubmit(table, ct=True), table)
+
+
+def _own_zone() -> Iterator[Flow]:
+    """Fragments that OVN has not tracked, or has translated, get their ports from a zone of our own.
+
+    Only where it is needed: the datapath drops a packet that is recirculated more than eight times.
+    """
+    in_switch, in_router, tracked_here = {"reg10": Bits(0, _ROUTED)}, {"reg10": Bits(_ROUTED, _ROUTED)}, {"ct_zone": _ZONE}
+    # The load balancer has committed the connection. OVN would not find it again, and commit a second one that takes the replies.
+    balanced = {**in_switch, "ct_state": Bits(_TRACKED | _DNAT, _TRACKED | _DNAT | _REPLY)}
+    just_drop, no_commit = openflow.set_field("reg0", Bits(_DROP, _DROP | _BLOCK)), openflow.set_field("reg0", Bits(0, _COMMIT))
+    yield from _tracking("ls_in_acl_after_lb_eval", balanced, just_drop)
+    yield from _before(LS_IN_STATEFUL, {**in_switch, **tracked_here, "reg0": Bits(_COMMIT, _COMMIT)}, no_commit)
+
+    yield from _tracking("lr_in_policy", {**in_router, **_UNTRACKED})
+
+    # Replies that were routed on another node. Unlike the port of a pod, that of a router has no zone in reg13.
+    yield from _before(0, {"reg10": Bits(0, _SEEN), "tunnel_id": 0}, _flags(_SEEN), _PRIORITY + 1)
+    yield from _before(0, {"reg10": Bits(0, _SEEN)}, _flags(_SEEN | _FROM_TUNNEL))
+    yield from _tracking("lr_out_undnat", {**_UNTRACKED, "reg10": Bits(_FROM_TUNNEL, _FROM_TUNNEL), "reg13": Bits(0, 0xFFFF)})
+
+    yield from _before(LS_OUT_PRE_ACL, tracked_here, openflow.ct_clear())  # or OVN would take that state for its own
+
+
+def _tracking(stage: str, match: Mapping[str, int | Bits], actions: bytes = b"") -> Iterator[Flow]:
+    table = MATCH_PORTS[stage]
+    return (Flow(_COOKIE, _PRIORITY, {**packets, **match}, actions + openflow.ct(_ZONE, table), table) for packets in _FRAGMENTS)
+
+
+def _before(table: int, match: Mapping[str, int | Bits], actions: bytes, priority: int = _PRIORITY) -> Iterator[Flow]:
+    """Fragments get *actions*, after which they must not *match* any more, and then OVN's flows of *table*."""
+    return (Flow(_COOKIE, priority, {**packets, **match}, actions + openflow.resubmit(table), table) for packets in _FRAGMENTS)
+
+
+def _flags(bits: int) -> bytes:
+    return openflow.set_field("reg10", Bits(bits, bits))

@@ -1,0 +1,115 @@
+"""UDP datagrams above the MTU on the userspace datapath, wherever OVN matches a port."""
+
+from __future__ import annotations
+
+import asyncio
+import socket
+from collections.abc import AsyncIterator
+from contextlib import AsyncExitStack, suppress
+
+import pytest
+
+from ovnloom.agent import fragments
+from ovnloom.plugins.acl.plugin import AclPlugin
+from ovnloom.sdk.names import IP_ADDRESS, LOGICAL_SWITCH
+from ovnloom.sdk.testing import pod
+from tests.agent.conftest import Bed, a_node, bed
+from tests.functional.gateway.live import PORT, live_cluster
+from tests.functional.nat.test_ways import Site, address, forward, outside, site
+from tests.plugins.acl.words import network_policy
+from tests.plugins.service.words import endpoint, piece, service
+from tests.plugins.underlay.objects import manifest
+
+__all__ = ["a_node", "bed", "site"]
+pytestmark = [pytest.mark.node, pytest.mark.ovn]
+DATAGRAM = bytes(range(250)) * 16  # three fragments
+
+
+@pytest.fixture(autouse=True)
+async def flows(bed: Bed) -> AsyncIterator[None]:
+    task = asyncio.create_task(fragments.run(bed.agent.switch))
+    yield
+    task.cancel()
+
+
+async def start(site: Site, name: str, subnet: str, prefix: int, host: int, *ports: int) -> None:
+    """A Pod that sends back what arrives at *ports*."""
+    notes = {LOGICAL_SWITCH: subnet, IP_ADDRESS: f"10.{prefix}.0.{host},fd00:{prefix}::{host}"}
+    await site.live.apply(pod(name, "d", "node1", annotations=notes, labels={"app": name}))
+    loop = asyncio.get_running_loop()
+
+    def echo(server: socket.socket) -> None:
+        with suppress(BlockingIOError):  # its checksum was wrong
+            server.sendto(*server.recvfrom(1 << 16))
+            site.heard.append(name)
+
+    for port in ports:
+        server = await site.socket(name, socket.AF_INET6)
+        server.bind(("::", port))
+        loop.add_reader(server, echo, server)
+        site.stack.callback(loop.remove_reader, server)
+
+
+async def echoed(site: Site, client: str, target: str, port: int, tries: int = 6) -> bool:
+    """Twice in a row, so for a new connection and for a known one."""
+    flow, loop, count = await site.flow(client, target, port), asyncio.get_running_loop(), 0
+    for _ in range(tries):
+        with suppress(TimeoutError, OSError):
+            flow.send(DATAGRAM)
+            count += await asyncio.wait_for(loop.sock_recv(flow, 1 << 16), 0.5) == DATAGRAM
+        if count == 2:
+            return True
+    return False
+
+
+async def unanswered(site: Site, client: str, targets: tuple[str, ...], port: int) -> list[str]:
+    return [target for target in targets if not await echoed(site, client, target, port)]
+
+
+async def test_forwarded_ports(site: Site) -> None:
+    live = site.live
+    routes = [{"cidr": cidr, "nextHopIP": hop} for cidr, hop in zip(("0.0.0.0/0", "::/0"), outside("external", 254), strict=True)]
+    await live.apply(
+        manifest("Vpc", "blue", enableExternal=True, extraExternalSubnets=["public"], staticRoutes=routes),
+        manifest("Subnet", "inside", vpc="blue", cidrBlock="10.66.0.0/24,fd00:66::/64"),
+        manifest("Vpc", "ovn-cluster", enableExternal=True),
+        manifest("Subnet", "plain", cidrBlock="10.65.0.0/24,fd00:65::/64", natOutgoing=True),
+    )
+    await start(site, "routed", "inside", 66, 5, PORT)
+    await start(site, "rerouted", "inside", 66, 6, PORT)
+    await start(site, "default", "plain", 65, 5, PORT)
+    rules = {"routed": ("external", 150), "rerouted": ("public", 151), "default": ("external", 152)}
+    await live.apply(
+        *(address(name, *place) for name, place in rules.items()),
+        *(forward(name, f"{name}.d", 500) for name in rules),
+        manifest("OvnSnatRule", "routed", ovnEip="routed", vpcSubnet="inside"),
+    )
+    assert not live.ovn.world.failures
+    assert {name: await unanswered(site, "far", outside(*place), 500) for name, place in rules.items()} == {name: [] for name in rules}
+    assert not await unanswered(site, "rerouted", outside(*rules["routed"]), 500)
+    assert not await unanswered(site, "routed", outside(*rules["default"]), 500)
+
+
+async def test_services_and_policies(bed: Bed) -> None:
+    async with live_cluster(bed, AclPlugin) as live, AsyncExitStack() as stack:
+        site, server, vips, closed = Site(live, stack), ("10.65.0.5", "fd00:65::5"), ("10.96.0.50", "fd00:96::50"), PORT + 1
+        await live.apply(*(manifest("Subnet", f"s{n}", cidrBlock=f"10.{n}.0.0/24,fd00:{n}::/64") for n in (64, 65)))
+        await start(site, "client", "s64", 64, 5)
+        await start(site, "server", "s65", 65, 5, PORT, closed)
+        ports = {"open": (53, PORT), "closed": (54, closed)}
+        fronts = [{"name": name, "protocol": "UDP", "port": port} for name, (port, _) in ports.items()]
+        backs = [{"name": name, "protocol": "UDP", "port": port} for name, (_, port) in ports.items()]
+        await live.apply(
+            service("echo", "d", clusterIP=vips[0], clusterIPs=list(vips), ports=fronts),
+            *(piece(endpoint(one), of="echo", namespace="d", name=f"echo-{n}", ports=backs) for n, one in enumerate(server)),
+        )
+        assert not await unanswered(site, "client", vips, 54)
+
+        for name, direction in (("server", "ingress"), ("client", "egress")):
+            rules = {direction: [{"ports": [{"protocol": "UDP", "port": PORT}]}], "policyTypes": [direction.title()]}
+            await live.apply(network_policy("one", "d", podSelector={"matchLabels": {"app": name}}, **rules))
+            assert not await unanswered(site, "client", server, PORT), direction
+            assert not await unanswered(site, "client", vips, 53), direction
+            site.heard.clear()
+            refused = [echoed(site, "client", one, port, 2) for targets, port in ((server, closed), (vips, 54)) for one in targets]
+            assert not any(await asyncio.gather(*refused)) and not site.heard, direction
