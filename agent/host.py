@@ -9,6 +9,7 @@ import asyncio
 from collections.abc import Callable, Container, Iterable, Mapping, Set
 from contextlib import closing, suppress
 from itertools import chain
+from pathlib import Path
 from typing import TypeVar
 
 import structlog
@@ -16,6 +17,7 @@ import structlog
 from ovnloom.agent import forwarding, kernel, netns, nft
 from ovnloom.agent.diff import Writes, excessive_mtu, kernel_writes, network_mtu, switch_writes, tunnel_writes
 from ovnloom.agent.notifications import Notifications
+from ovnloom.agent.one_armed_routers import OneArmedRouters
 from ovnloom.agent.ovs import Operation, Switch, SwitchError, next_cfg
 from ovnloom.agent.pod_network import conntrack
 from ovnloom.agent.pod_network.netlink import NETFILTER, Netlink
@@ -28,6 +30,7 @@ from ovnloom.core.desired.host import (
     Link,
     NftRule,
     NftSet,
+    OneArmedRouter,
     OvsPort,
     Route,
     Sysctl,
@@ -68,6 +71,7 @@ class Host:
         self._may_want_nothing = may_want_nothing
         self._switch, self._wanted, self._of_pods, self._of_packages = switch, wanted, of_pods, of_packages
         self._configured_mtu = mtu
+        self.routers = OneArmedRouters(Path(switch.endpoint.removeprefix("unix:")).with_name("pod-networks"), self.changed)
         self.mtu = 0  # of pods without a Subnet's own; 0: not known yet
         self.problems: tuple[str, ...] = ("not looked at yet",)
         self.package_errors: list[str] = []
@@ -117,7 +121,7 @@ class Host:
         self.changes.changed()
 
     def _switch_changed(self) -> None:
-        ports = [value.name for value in self._wanted().values() if isinstance(value, OvsPort)]
+        ports = [value.name for value in (*self._wanted().values(), *self.routers.ports) if isinstance(value, OvsPort)]
         switch = self._switch
         state = [(switch.interfaces.get(name), switch.bridge_of(name)) for name in ports]
         seen = (switch.connected, switch.external_ids, sorted(switch.bridges), state)
@@ -154,6 +158,7 @@ class Host:
                 self._report(problems)
         finally:
             self._notifications.stop()
+            await self.routers.stop()
 
     async def _wait_for_change(self, at_most: float | None) -> None:
         """Returns when something has changed, at the latest after *at_most* seconds."""
@@ -180,7 +185,8 @@ class Host:
             return ["the Node has no address on the join Subnet yet (the controller gives it)"]
         if not self._switch.connected:
             return [f"no connection to the local switch at {self._switch.endpoint}"]
-        values = list(wanted.values())
+        await self.routers.apply([v for v in wanted.values() if isinstance(v, OneArmedRouter)], userspace=self._switch.userspace)
+        values = [*wanted.values(), *self.routers.ports]
         former_mtu = self.mtu
         self.package_errors = []
         blocked = await self._apply_to_switch(values)

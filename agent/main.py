@@ -179,6 +179,7 @@ class Agent:
         self.uplinks = Uplinks(self.switch, notes / "uplinks", self._ask_api)
         self.context.uplinks = self.uplinks.reports
         self.uplinks.changes.listen(self.context.uplinks_changed)
+        self.host.changes.listen(self._routers_changed)
         self.workers = Workers(plugins, self.context, self._worker_failed, hook="node_workers")
         self.node_state = NodeState(
             lambda: self._plugins,
@@ -238,6 +239,11 @@ class Agent:
         self.pod_states.port_changed(port)
         self.pod_networks.port_changed(port)
         self.port_backup.port_changed(port)
+
+    def _routers_changed(self) -> None:
+        if self.context.routers != self.host.routers.errors:
+            self.context.routers = self.host.routers.errors
+            self.context.uplinks_changed()
 
     def _pod_config_changed(self, config: PodConfig) -> None:
         self.pod_networks.config_changed(config)

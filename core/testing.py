@@ -412,7 +412,7 @@ class _TestContext(WorkerContext):
 class _TestNodeContext(_TestContext):
     def __init__(self, cluster: FakeCluster, node: str, told: list[str]) -> None:
         super().__init__(cluster)
-        self.node, self._told = node, told
+        self.node, self._told, self.routers = node, told, None
 
     @parameters_also_named(sentence="message")
     def warn(self, kind: Kind[Any], obj: Object, message: str, reason: str = "Invalid") -> None:

@@ -10,6 +10,7 @@ from ovnloom.core.desired.host import (
     Link,
     NftRule,
     NftSet,
+    OneArmedRouter,
     OvsExternalId,
     OvsMirror,
     OvsPort,
@@ -20,7 +21,7 @@ from ovnloom.core.desired.host import (
     Sysctl,
     TunnelAddress,
 )
-from ovnloom.core.desired.host_rules import drop_tunnel_packets, routes_to_pods
+from ovnloom.core.desired.host_rules import drop_tunnel_packets, reflect_bfd, routes_to_pods
 from ovnloom.core.desired.host_uplink import Uplink, UplinkReport
 from ovnloom.core.desired.pod_network import (
     ForEntry,
@@ -57,6 +58,7 @@ __all__ = [
     "NftSet",
     "NodeContext",
     "NodeWorker",
+    "OneArmedRouter",
     "OvsExternalId",
     "OvsMirror",
     "OvsPort",
@@ -74,5 +76,6 @@ __all__ = [
     "Uplink",
     "UplinkReport",
     "drop_tunnel_packets",
+    "reflect_bfd",
     "routes_to_pods",
 ]

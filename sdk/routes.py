@@ -47,16 +47,19 @@ def static_routes(vpc: str, view: View) -> list[StaticRoute]:
     return routed.spec.static_routes if routed else []
 
 
-def untracked_at_localnet(subnet: Subnet, mac: str) -> Iterator[Row]:
+def untracked_at_localnet(subnet: Subnet, mac: str, *, port: str = "") -> Iterator[Row]:
     """ACLs that exempt frames between the physical network of *subnet* and a router's *mac* from the switch's connection tracking.
 
     A switch with load balancers tracks and balances what passes its localnet port, so a request would be translated before the router
     sees it. A Subnet with ``acls`` or ``private`` gets none, because its own ACLs need the tracking.
+
+    *port* is the router's switch port, if it is not one of OVN's: the switch would track what passes that, too.
     """
     if subnet.spec.acls or subnet.spec.private:
         return
     name = subnet.metadata.name
-    for direction, port, end in (("from-lport", "inport", "dst"), ("to-lport", "outport", "src")):
+    for direction, side, end in (("from-lport", "inport", "dst"), ("to-lport", "outport", "src")):
         columns: dict[str, Value] = {"direction": direction, "tier": _POLICY_TIER, "priority": _UNTRACKED, "action": "allow-stateless"}
-        match = f'{port} == "{localnet_port(name)}" && eth.{end} == {mac}'
+        match = f'{side} == "{localnet_port(name)}" && eth.{end} == {mac}'
+        match = f'({match}) || {side} == "{port}"' if port else match
         yield Row("ACL", {**columns, "match": match}, RowKey("Logical_Switch", name).column("acls"))

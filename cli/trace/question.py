@@ -200,14 +200,15 @@ class Resolver:
         return pod if isinstance(pod, Pod) else None
 
     def _gateway_of(self, port: Port, dst: Address) -> Address | None:
-        """The gateway by which the pod with *port* reaches *dst* through that interface."""
+        """The gateway by which the pod with *port* reaches *dst* through that interface. Other hosts on a VLAN use its Subnet's."""
         if (pod := self._pod_behind(port)) is None:
-            return None
+            subnet = self._subnets.get(port.switch) if not port.type and self.network.switches[port.switch].wire else None
+            return _of_family(subnet.spec.gateway.split(","), dst) if subnet else None
         interfaces = (pair for pair in interfaces_of(pod).items() if port_of(pod.metadata, pair[1]) == port.name)
         interface, provider = next(interfaces, (FIRST_INTERFACE, DEFAULT_PROVIDER))
         own, of_subnet = (pod.metadata.annotations.get(annotation_for(provider, key), "") for key in (DEFAULT_GATEWAY, GATEWAY))
         texts = [self._own_route(pod, interface, provider, dst)[1], *(own or of_subnet).split(",")]
-        return next((gateway for gateway in map(net.address, filter(net.is_address, texts)) if gateway.version == dst.version), None)
+        return _of_family(texts, dst)
 
     def _own_route(self, pod: Pod, interface: str, provider: str, dst: Address) -> tuple[int, str]:
         """Prefix length and gateway of the best route to *dst* that *pod* asks for on *interface*; -1 if there is none."""
@@ -332,6 +333,10 @@ class Resolver:
         if node := self.node_at(address):
             return Endpoint((address,), self.network.ports.get(self.port_of_node(node)), node=node)
         return Endpoint((address,))
+
+
+def _of_family(texts: Iterable[str], like: Address) -> Address | None:
+    return next((address for address in map(net.address, filter(net.is_address, texts)) if address.version == like.version), None)
 
 
 def _owner(port: Port) -> str:

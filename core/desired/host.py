@@ -295,6 +295,25 @@ class OvsMirror:
 
 
 @dataclass(frozen=True, slots=True)
+class OneArmedRouter:
+    """A next hop on the logical switch *port*: it forwards what it gets to its *gateways* on the same switch, and answers BFD.
+
+    *addresses* have prefix lengths. It has a network namespace of its own, so its traffic never meets the node's routes or firewall. It
+    ends with the agent, which stops answering BFD a moment earlier. ``NodeContext.routers`` says whether it runs.
+    """
+
+    port: str
+    mac: str
+    addresses: tuple[str, ...]
+    gateways: tuple[str, ...]
+    mtu: int
+
+    @property
+    def key(self) -> str:
+        return f"router on {self.port}"
+
+
+@dataclass(frozen=True, slots=True)
 class Unchanged:
     """For the agent: rates and mirrors of *port* stay as they are, because a plugin has failed for it since the agent started."""
 
@@ -322,6 +341,7 @@ HostState: TypeAlias = (
     | OvsQos
     | OvsMirror
     | Uplink
+    | OneArmedRouter
     | Unchanged
 )
 
@@ -358,6 +378,11 @@ def _checked(value: HostState) -> HostState:
             raise ValueError(f"there is no chain {chain}; use one of {', '.join(CHAINS)}")
         case Address(_, block):
             network(block)
+        case OneArmedRouter(addresses=addresses, gateways=gateways):
+            for block in addresses:
+                network(block)
+            for gateway in gateways:
+                address(gateway)
         case TunnelAddress(text):
             address(text)
         case Translation(_, block, to):

@@ -1,4 +1,4 @@
-"""Routes and firewall rules that several plugins return for a node."""
+"""Routes and firewall rules that several plugins return for a node or a pod."""
 
 from __future__ import annotations
 
@@ -22,6 +22,16 @@ def drop_tunnel_packets(source: str) -> Iterator[NftRule]:
     yield NftRule("input", PRIORITY, f"{source} udp dport {TUNNEL_PORTS} drop")
     for version, family in ((4, "ip"), (6, "ip6")):
         yield NftRule("forward", PRIORITY, f"{source} {family} daddr @tunnels{version} udp dport {TUNNEL_PORTS} drop")
+
+
+def reflect_bfd(source: str) -> str:
+    """Statements of ``nft`` that turn a BFD packet into its answer from the address *source*. Use them before routing.
+
+    "My Discriminator" becomes "Your Discriminator". By RFC 5880 a session whose peer is always in its own state comes up. The new "My
+    Discriminator" is all ones, which leaves the checksum as it is.
+    """
+    ip = "ip6" if ":" in source else "ip"
+    return f"@th,128,32 set @th,96,32 @th,96,32 set 0xffffffff {ip} daddr set {ip} saddr {ip} saddr set {source}"
 
 
 def routes_to_pods(node: Node, blocks: Iterable[Network], table: int = MAIN_TABLE, mtu: int = 0) -> Iterator[Route]:

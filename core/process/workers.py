@@ -103,16 +103,18 @@ class NodeContext(WorkerContext):
     """What a worker on a node works with: a ``WorkerContext``, with ``wait_for`` and ``sleep``. It knows Nodes, Subnets, the Pods of the
     node called *node*, and what ``node_kinds`` names.
 
-    ``uplinks`` says, by network, what became of each ``Uplink`` on this node. ``wait_for`` looks again when that changes, too.
+    ``uplinks`` says, by network, what became of each ``Uplink`` on this node. ``routers`` has, by port, the error of each
+    ``OneArmedRouter``; empty if it runs. It is ``None`` until the agent knows. ``wait_for`` looks again when these change, too.
     """
 
     def __init__(self, caches: Mapping[str, Cache[Any]], writer: Writer, events: Events, node: str) -> None:
         super().__init__(caches, writer)
         self._events, self.node = events, node
         self.uplinks: Mapping[str, UplinkReport] = {}
+        self.routers: Mapping[str, str] | None = None
 
     def uplinks_changed(self) -> None:
-        """For core: ``uplinks`` has changed."""
+        """For core: ``uplinks`` or ``routers`` has changed."""
         for signal in self._changes.values():
             signal.changed()
 

@@ -21,6 +21,7 @@ from ovnloom.sdk.node import (
     PodRoutingRule,
     RateLimit,
     Sysctl,
+    reflect_bfd,
 )
 
 TO_VPC, EVPN_TABLE = 100, 200  # routing tables; start-frr.sh gives the second to the VRF
@@ -120,8 +121,7 @@ def _evpn_routes(family: Family, forwarding: Forwarding) -> Iterator[PodNetworkS
 
 
 def _answer_bfd(family: Family, *, check_external_link: bool) -> Iterator[str]:
-    """Sends a monitor's packet back with "My Discriminator" as "Your Discriminator". By RFC 5880 a session whose peer is always in its own
-    state comes up. The new "My Discriminator" is all ones, which leaves the checksum as it is.
+    """Sends a monitor's packet back as its answer.
 
     With *check_external_link* there is no answer while the external interface is down or has no carrier. ``fib`` sees that only for IPv6.
     So an IPv4 answer is routed as if the external gateway had sent it, which the reverse path filter checks; the chain ``forward`` corrects
@@ -131,8 +131,7 @@ def _answer_bfd(family: Family, *, check_external_link: bool) -> Iterator[str]:
     request = f'iifname "{INTERNAL}" {ip} saddr {MONITOR_BLOCKS[family.version]} udp dport {BFD_PORT}'
     check = f'ip6 daddr set {gateway} fib daddr oifname "{EXTERNAL}" ' if check_external_link and family.version == 6 else ""
     source = gateway if check_external_link and family.version == 4 else family.inside.address
-    discriminators = "@th,128,32 set @th,96,32 @th,96,32 set 0xffffffff"
-    yield f"{request} notrack {check}{discriminators} {ip} daddr set {ip} saddr {ip} saddr set {source} accept"
+    yield f"{request} notrack {check}{reflect_bfd(source)} accept"
     yield f"{request} drop"
 
 

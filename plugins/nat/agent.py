@@ -3,6 +3,8 @@
 Replies to a node's InternalIP go straight to its port on ``join``, past the external port where OVN would translate them. The router cannot
 tell them from replies to direct connections. Nothing that the node forwards is translated, so nobody else gets the access that a node has
 to its Pods.
+
+It also runs the gateway of an OvnEip that is named after the node (``node_gateways.py``).
 """
 
 from __future__ import annotations
@@ -10,9 +12,12 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator
 from dataclasses import replace
 
+import msgspec
+
 from ovnloom.plugins.nat.rules import OVN_DNAT_RULES, OVN_FIPS, PROTOCOLS, OvnDnatRuleStatus
-from ovnloom.sdk import SUBNETS, Kind, Node, Object, Plugin, View, hookimpl, net
-from ovnloom.sdk.node import HostState, NftRule, Translation
+from ovnloom.sdk import NODES, SUBNETS, Kind, Node, Object, Plugin, View, hookimpl, net
+from ovnloom.sdk.names import NODE_GATEWAY, NODE_GATEWAY_ERROR, NODE_GATEWAY_LABEL
+from ovnloom.sdk.node import HostState, NftRule, NodeContext, NodeWorker, OneArmedRouter, Translation
 
 FORWARDED_PORTS, WHOLE_ADDRESSES = 300, 301  # priorities of rules
 
@@ -37,6 +42,8 @@ class NatAgent(Plugin):
 
     @hookimpl
     def node_state(self, node: Node, view: View) -> Iterable[HostState]:
+        if gateway := node.metadata.annotations.get(NODE_GATEWAY):
+            yield msgspec.json.decode(gateway, type=OneArmedRouter)
         router = self.cluster.router
         applied = [rule.status for kind in RULES for rule in view.list(kind) if rule.status.vpc == router]
         subnets = view.list(SUBNETS) if applied else ()
@@ -46,6 +53,25 @@ class NatAgent(Plugin):
                 external, internal = map(net.literal, pair)
                 if external and internal and any(block.contains(internal) for block in blocks):
                     yield from _translated(node, external, internal, status)
+
+    @hookimpl
+    def node_workers(self) -> Iterable[NodeWorker]:
+        return [report_gateway]
+
+
+async def report_gateway(context: NodeContext) -> None:
+    """Keeps the Node's label and error annotation current. A node that never was a gateway has neither."""
+
+    def unreported(view: View) -> tuple[str | None, str | None] | None:
+        if context.routers is None or (node := view.get(NODES, context.node)) is None:
+            return None
+        label, error = node.metadata.labels.get(NODE_GATEWAY_LABEL), context.routers.get(context.node)
+        wanted = "true" if error == "" else label and "false", error or None
+        return None if wanted == (label, node.metadata.annotations.get(NODE_GATEWAY_ERROR)) else wanted
+
+    while True:
+        label, error = await context.wait_for(NODES, unreported)
+        await context.mark_node(labels={NODE_GATEWAY_LABEL: label}, annotations={NODE_GATEWAY_ERROR: error})
 
 
 def _translated(node: Node, external: net.Address, internal: net.Address, status: OvnDnatRuleStatus) -> Iterator[HostState]:

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import replace
 
-from ovnloom.plugins.nat import eips, explain, load_balancer, pods, policies, rows, statuses
+from ovnloom.plugins.nat import eips, explain, load_balancer, node_gateways, pods, policies, rows, statuses
 from ovnloom.plugins.nat.decision import Conflict, Translation, decide, is_switched_off, rules_of
 from ovnloom.plugins.nat.limits import limits_of, overriding_fips
 from ovnloom.plugins.nat.model import OVN_EIPS, OvnEip
@@ -32,10 +32,13 @@ from ovnloom.sdk import (
     SUBNETS,
     AddressRequest,
     Annotations,
+    Arrival,
     Contribution,
     Finalizer,
+    Hop,
     Kind,
     Labels,
+    Node,
     NotYet,
     Object,
     Plugin,
@@ -85,6 +88,8 @@ class NatPlugin(Plugin):
         match obj:
             case OvnEip():
                 yield from self._eip(obj, view)
+            case Node():
+                yield from node_gateways.contributions(obj, view, self.cluster)
             case Vpc():
                 yield from eips.router_eips(obj, view, self.cluster)
             case Pod():
@@ -124,6 +129,10 @@ class NatPlugin(Plugin):
                 return explain.of_eip(obj, view, self.cluster)
         return ()
 
+    @hookimpl
+    def trace(self, packet: Arrival, view: View) -> Iterable[Hop]:
+        return node_gateways.hop(packet, view)
+
     def _eip(self, eip: OvnEip, view: View) -> Iterator[Contribution]:
         statuses.usage(eip, view, self.cluster)  # so that the status is computed again when what this reads changes
         if not eip.metadata.deletion_timestamp or any(self._blocks_deletion(rule, eip, view) for rule in rules_of(eip.metadata.name, view)):
@@ -134,6 +143,7 @@ class NatPlugin(Plugin):
             return
         yield ip_object(lease, pod=eip.metadata.name, namespace="", node="", pod_type="OvnEip")
         if port := eips.switch_port(eip, lease):
+            node_gateways.why_not_ready(eip, lease, view)  # for the status, as above
             yield port
 
     def _rule(self, rule: Rule, view: View) -> Iterator[Contribution]:

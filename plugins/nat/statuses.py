@@ -8,6 +8,7 @@ from ovnloom.plugins.nat.decision import decide, rules_of
 from ovnloom.plugins.nat.eips import lease_of, subnet_of
 from ovnloom.plugins.nat.limits import limits_of
 from ovnloom.plugins.nat.model import OVN_EIPS, OvnEip
+from ovnloom.plugins.nat.node_gateways import why_not_ready
 from ovnloom.plugins.nat.placement import Placement, placement_of
 from ovnloom.plugins.nat.rules import RULES, OvnDnatRule, OvnFip, OvnSnatRule, RouterLBRule, Rule, kind_and_name, kind_of
 from ovnloom.sdk import ClusterConfig, View, condition, key_of, older_first
@@ -45,6 +46,8 @@ def of_eip(eip: OvnEip, view: View, cluster: ClusterConfig) -> Mapping[str, obje
     status = {"v4Ip": lease.v4, "v6Ip": lease.v6, "macAddress": lease.mac, "type": eip.type, "nat": uses, "vpc": vpc}
     if eip.metadata.deletion_timestamp:
         return {**status, "conditions": [condition("Ready", False, "InUse", in_use_message(eip, view))]}
+    if message := why_not_ready(eip, lease, view):
+        return {**status, "ready": False, "conditions": [condition("Ready", False, "GatewayNotRunning", message)]}
     return {**status, "ready": not any(view.errors_of(key_of(OVN_EIPS, eip)))}
 
 

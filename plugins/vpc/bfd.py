@@ -7,12 +7,12 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
 
-from ovnloom.plugins.vpc.external import GATEWAY_LABEL, ExternalPort
-from ovnloom.plugins.vpc.model import OVN_EIPS, SYMMETRIC_REPLY, OvnEip, Vpc
-from ovnloom.sdk import NODES, Row, RowKey, Subnet, Value, View, Warn, net
+from ovnloom.plugins.vpc.external import ExternalPort
+from ovnloom.plugins.vpc.model import OVN_EIPS, SYMMETRIC_REPLY, Vpc
+from ovnloom.sdk import Row, RowKey, Subnet, Value, View, net
 
 INTERVAL, MULTIPLIER = 100, 3  # ms between packets, and how many may be missing: Kube-OVN's defaults
-SWITCH_PORT = "lsp"  # the type of an OvnEip that is a port of the external Subnet: a user-run gateway
+SWITCH_PORT = "lsp"  # the type of an OvnEip that is a port of the external Subnet: a gateway, on a node or elsewhere
 
 
 def session(hop: str, external_ports: Sequence[ExternalPort]) -> Row | None:
@@ -31,14 +31,14 @@ def gateway_sessions(vpc: Vpc, external_ports: Sequence[ExternalPort]) -> Iterat
 
 
 def gateway_addresses(external_port: ExternalPort, view: View) -> Sequence[str]:
-    """The addresses of user-run gateways in the external Subnet: its OvnEips of type ``lsp``."""
+    """The addresses of the gateways in the external Subnet: its OvnEips of type ``lsp``."""
     eips = view.select(OVN_EIPS, "gateway", external_port.subnet.metadata.name)
     leases = (view.lease(name) for name in sorted(eip.metadata.name for eip in eips))
     return [address for lease in leases if lease and lease.subnet == external_port.subnet.metadata.name for address in lease.addresses]
 
 
 def ecmp_routes(vpc: Vpc, subnet: Subnet, external_ports: Sequence[ExternalPort], view: View) -> Iterator[Row]:
-    """ECMP routes from *subnet* to the user-run gateways, with their sessions, if it has ``enableEcmp`` and there are several."""
+    """ECMP routes from *subnet* to these gateways, with their sessions, if it has ``enableEcmp`` and there are several."""
     if not vpc.spec.enable_bfd or not subnet.spec.enable_ecmp:
         return
     for block in subnet.blocks:
@@ -70,18 +70,8 @@ def problems(vpc: Vpc, subnets: Sequence[Subnet], external_ports: Sequence[Exter
         if vpc.spec.enable_bfd and subnet.spec.enable_ecmp and not any(ecmp_routes(vpc, subnet, external_ports, view)):
             yield (
                 f"spec.enableBfd: Subnet {subnet.metadata.name} has enableEcmp, and fewer than two gateways to choose from; "
-                f"create OvnEips with type: {SWITCH_PORT} for them"
+                f"create OvnEips with type: {SWITCH_PORT}, named after the nodes that are to be gateways"
             )
-
-
-def node_gateway_warnings(eip: OvnEip, view: View) -> Iterator[Warn]:
-    """Kube-OVN turns a node into a gateway if an OvnEip of the type ``lsp`` has its name."""
-    if eip.spec.type == SWITCH_PORT and view.get(NODES, eip.metadata.name):
-        yield Warn(
-            f"spec.type: ovnloom makes the port, but does not turn node {eip.metadata.name} into an ECMP gateway (no interface ovnext0, no "
-            f"BFD daemon), so it carries no traffic unless you bind a gateway to it; label the Node {GATEWAY_LABEL}=true for failover, or "
-            "use a VpcEgressGateway to spread traffic over nodes"
-        )
 
 
 def _session(port: str, hop: str) -> Row:

@@ -9,7 +9,7 @@ from ovnloom.plugins.vpc import bfd, default_gateway, explain, external, model, 
 from ovnloom.plugins.vpc.external import ExternalPort
 from ovnloom.plugins.vpc.fields import FIELDS
 from ovnloom.plugins.vpc.ineffective import ineffective_fields, unmet_references
-from ovnloom.plugins.vpc.model import CONFIG_MAPS, OVN_EIPS, PROVIDER_NETWORKS, VLANS, VPCS, ConfigMap, OvnEip, Vpc
+from ovnloom.plugins.vpc.model import CONFIG_MAPS, OVN_EIPS, PROVIDER_NETWORKS, VLANS, VPCS, ConfigMap, Vpc
 from ovnloom.sdk import (
     CONDITIONED_NODES,
     IPS,
@@ -64,8 +64,6 @@ class VpcPlugin(Plugin):
                 yield from () if errors else self._route_warnings(obj, view)
             case ConfigMap() if obj.metadata.name == default_gateway.CONFIG_MAP_NAME:
                 yield from default_gateway.problems(obj, self.cluster, view)
-            case OvnEip():
-                yield from bfd.node_gateway_warnings(obj, view)
             case Subnet():
                 yield from peerings.peer_overlap_errors(obj, view, self.cluster.router)
 

@@ -18,7 +18,7 @@ from ovnloom.agent.main import Agent, Options, run
 from ovnloom.core import packages
 from ovnloom.core.config import Config
 from ovnloom.core.kube.client import Client
-from ovnloom.core.names import OWNER_UID, POD_MTU, TUNNEL_ADDRESSES
+from ovnloom.core.names import NODE_GATEWAY, NODE_GATEWAY_LABEL, OWNER_UID, POD_MTU, TUNNEL_ADDRESSES
 from ovnloom.core.plugins import AGENT, load
 from tests.agent.conftest import NODE_NOTES, PATIENCE, POD_NOTES, P
 from tests.agent.node import Node, sh, wait
@@ -120,6 +120,28 @@ async def test_a_node_says_how_it_is_in_physical_networks(a_node: Node, api: Api
         await asyncio.to_thread(api.request, "DELETE", f"{path}/office")
         await asyncio.wait_for(agent.objects.wait_until(lambda: said(agent) == missing), PATIENCE)
         await asyncio.to_thread(wait, lambda: "192.0.2.1/24" in sh("ip", "address", "show", "dev", "eth1"), "address on the NIC")
+
+
+async def test_a_node_runs_the_gateway_that_the_controller_describes(a_node: Node, api: ApiServer, tmp_path: Path) -> None:
+    def ports(agent: Agent) -> list[str]:
+        return [name for name, port in agent.switch.interfaces.items() if port.external_ids.get("iface-id") == "node1"]
+
+    async def describe(gateway: str | None, agent: Agent, label: str) -> None:
+        patch = {"metadata": {"annotations": {NODE_GATEWAY: gateway}}}
+        await asyncio.to_thread(api.request, "PATCH", "/api/v1/nodes/node1", patch, content_type=MERGE)
+        labelled = agent.objects.wait_until(lambda: any(n.metadata.labels.get(NODE_GATEWAY_LABEL) == label for n in agent.nodes.all()))
+        await asyncio.wait_for(labelled, PATIENCE)
+
+    api.install(*crds("ovn-fips", "ovn-dnat-rules"))
+    await asyncio.to_thread(api.request, "PATCH", "/api/v1/nodes/node1", notes(NODE_NOTES), content_type=MERGE)
+    gateway = {"port": "node1", "mac": "0a:00:00:00:00:01", "addresses": ["10.5.204.11/24"], "gateways": ["10.5.204.254"], "mtu": 1500}
+    async with daemon(a_node, api, tmp_path) as agent:
+        await describe(json.dumps(gateway), agent, "true")
+        [first] = ports(agent)
+        sh("ip", "link", "delete", first)
+        await asyncio.wait_for(agent.switch.changes.wait_until(lambda: ports(agent) not in ([], [first])), PATIENCE)
+        await describe(None, agent, "false")
+        assert not ports(agent) and "ovnext" not in sh("ip", "link")
 
 
 async def test_a_node_has_its_network_without_a_package_that_is_late(

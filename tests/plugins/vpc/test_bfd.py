@@ -66,11 +66,3 @@ def test_why_there_is_no_port_for_bfd(cluster: FakeCluster) -> None:
     [event] = {failure.message for failure in cluster.failures if failure.key.name == "rose"}
     assert reason in warning and reason in event and reason in message(cluster, "rose")
     assert not cluster.review(manifest("Vpc", "rose", bfdPort={"enabled": False})).warnings
-
-
-def test_a_node_is_not_made_a_gateway() -> None:
-    cluster = cluster_with()
-    cluster.apply(gateway(1), *physical(), *(manifest("OvnEip", name, type="lsp") for name in ("n1", "appliance")))
-    assert {failure.key.name for failure in cluster.failures} == {"n1"}
-    assert "does not turn node n1 into an ECMP gateway" in cluster.failures[0].message
-    assert {"n1", "appliance"} <= set(cluster.rows("Logical_Switch_Port"))

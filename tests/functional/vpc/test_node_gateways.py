@@ -1,0 +1,118 @@
+"""Nodes as ECMP gateways, with real packets: both carry connections, and one carries all while the other's link or agent is gone."""
+
+from __future__ import annotations
+
+import asyncio
+import threading
+from collections.abc import Iterator
+from contextlib import ExitStack, contextmanager, suppress
+from functools import partial
+
+import pytest
+
+from ovnloom.agent import netns
+from ovnloom.agent.host import Host
+from ovnloom.agent.ovs import Switch
+from ovnloom.plugins.nat.agent import NatAgent
+from ovnloom.sdk.testing import FakeCluster, pod
+from tests.agent.node import in_namespace, need_node, sh
+from tests.functional.acl.tracing import Recorder
+from tests.functional.egressgateway.test_packets import attach, control_until, seen_as, service, serving
+from tests.functional.ovn.conftest import Open
+from tests.functional.ovn_server import Ovn
+from tests.functional.vpc.site import Site, site
+from tests.plugins.egressgateway.objects import empty
+from tests.plugins.vpc.objects import gateway, manifest, physical
+
+pytestmark = [pytest.mark.node, pytest.mark.ovn]
+
+ROUTER, FAR, SNAT = ("10.5.204.254", "fd00:5::fe"), ("198.51.100.1", "2001:db8:100::1"), ("10.5.204.150", "fd00:5::150")
+MACS = {"n2": "0a:00:00:00:00:02", "n3": "0a:00:00:00:00:03"}  # of the gateways
+CONNECTIONS = 16
+
+
+@contextmanager
+def agent(nodes: Site, world: FakeCluster, node: str) -> Iterator[None]:
+    """The part of the agent that keeps the node, in a thread on that node."""
+    wanted, stopped = {value.key: value for value in world.node_state(NatAgent, node)}, threading.Event()
+
+    async def run() -> None:
+        switch = Switch(f"unix:{nodes.ovn.home}/{node}.sock")
+        switch.start()
+        task = asyncio.create_task(Host(switch, lambda: wanted).run())
+        await asyncio.to_thread(stopped.wait)
+        task.cancel()
+        with suppress(asyncio.CancelledError):
+            await task
+        await switch.stop()
+
+    with netns.opened(f"/run/netns/{nodes.tag}-{node}") as namespace:
+        thread = threading.Thread(target=in_namespace, args=(namespace, lambda: asyncio.run(run())))
+        thread.start()
+        try:
+            yield
+        finally:
+            stopped.set()
+            thread.join()
+
+
+async def test_traffic_leaves_by_the_gateways_that_live(ovn: Ovn, connect: Open) -> None:
+    need_node()
+    recorder = Recorder(empty())
+    world = recorder.world
+    world.apply(
+        gateway(1),
+        *(gateway(number, label="false") for number in (2, 3)),
+        *physical(cidr="10.5.204.0/24,fd00:5::/64", gateway=",".join(ROUTER), tag=0),
+        *(manifest("OvnEip", node, type="lsp", macAddress=mac) for node, mac in MACS.items()),
+        manifest("Vpc", "blue", enableExternal=True, enableBfd=True, namespaces=["blue"]),
+        manifest("Subnet", "inside", vpc="blue", cidrBlock="10.66.0.0/24,fd00:66::/64", enableEcmp=True, namespaces=["blue"]),
+        manifest("OvnEip", "snat", v4Ip=SNAT[0], v6Ip=SNAT[1]),
+        manifest("OvnSnatRule", "snat", ovnEip="snat", vpcSubnet="inside"),
+        "{apiVersion: v1, kind: Namespace, metadata: {name: blue}}",
+    )
+    world.apply(pod("client", "blue", "n2"), *service("any", "default", "10.96.0.9", "10.16.0.9"))  # now the external switch tracks
+    assert not world.failures
+    ovn.northd()
+    session = await connect(ovn.remote("nb"))
+    await recorder.write(session)
+    until = partial(control_until, recorder, session)
+    addresses = (f"{ROUTER[0]}/24", f"{ROUTER[1]}/64", f"{FAR[0]}/32", f"{FAR[1]}/128")
+    with site(ovn, *addresses) as nodes, serving(nodes.outside), ExitStack() as second:
+        outside = partial(sh, "ip", "netns", "exec", nodes.outside)
+        outside("ethtool", "-K", "lan", "tx", "off")
+        outside(
+            "nft",
+            "add table inet seen; add set inet seen senders { type ether_addr; flags dynamic; };"
+            "add chain inet seen input { type filter hook input priority 0; };"
+            "add rule inet seen input meta l4proto tcp add @senders { ether saddr }",
+        )
+        for number in (1, 2, 3):
+            nodes.node(number)
+        client = attach(nodes, world, "client", "blue")
+
+        def carried_by(*expected: str) -> bool:
+            """Whether all connections of both families work, and pass just these gateways."""
+            for target, source in zip(FAR, SNAT, strict=True):
+                outside("nft", "flush set inet seen senders")
+                if any(seen_as(client, target) != source for _ in range(CONNECTIONS)):
+                    return False
+                senders = outside("nft", "list set inet seen senders")
+                if tuple(node for node, mac in MACS.items() if mac in senders) != expected:
+                    return False
+            return True
+
+        def sessions_up() -> int:
+            return sum(row["status"] == {"up"} for row in world.rows("BFD").values())
+
+        with agent(nodes, world, "n2"):
+            second.enter_context(agent(nodes, world, "n3"))
+            await until(lambda: carried_by("n2", "n3"), "traffic through both gateways")
+            outside("ip", "link", "set", "eth1-3", "down")
+            await until(lambda: sessions_up() == 2 and carried_by("n2"), "way past the dead link")
+            outside("ip", "link", "set", "eth1-3", "up")
+            await until(lambda: carried_by("n2", "n3"), "return of the link")
+            await asyncio.to_thread(second.close)
+            await until(lambda: sessions_up() == 2 and carried_by("n2"), "way past the stopped agent")
+            second.enter_context(agent(nodes, world, "n3"))
+            await until(lambda: carried_by("n2", "n3"), "return of the agent")
