@@ -1,7 +1,8 @@
 """In a pod with several interfaces, a packet leaves by the one that has its source address: the port of any other would drop it.
 
 The main table still decides, so routes that the pod adds itself keep their effect. Only where it chooses another of the pod's interfaces,
-or has no route, the interface's own table takes over. Runs in the pod's namespace. Blocking, like ``kernel``.
+or has no route, the interface's own table takes over. The rules name the interface's block, so they also cover addresses that the pod
+adds, such as Vips. They do not match what it forwards. Runs in the pod's namespace. Blocking, like ``kernel``.
 """
 
 from __future__ import annotations
@@ -20,6 +21,7 @@ from pyroute2.netlink.exceptions import NetlinkError
 from ovnloom.agent import kernel
 from ovnloom.agent.request import INTERFACE
 from ovnloom.core.desired.host import MAIN_TABLE, Route
+from ovnloom.core.desired.pod_network import block
 from ovnloom.core.net import network
 
 log = structlog.get_logger()
@@ -31,7 +33,7 @@ _UNSET = 0xFFFFFFFF
 
 
 class _Rule(NamedTuple):
-    """The last two reject a route of *table*: by the group of its device, and if its prefix is no longer than this."""
+    """*source* is a block. ``suppress_…`` reject a route of *table*: by its device's group, and if its prefix is no longer than this."""
 
     priority: int
     source: str
@@ -39,6 +41,7 @@ class _Rule(NamedTuple):
     destination: str = ""
     suppress_ifgroup: int = _UNSET
     suppress_prefixlen: int = _UNSET
+    incoming: str | None = "lo"  # the pod's own packets
 
 
 def add_first(gateways: Iterable[str]) -> None:
@@ -61,7 +64,7 @@ def add_further(name: str, addresses: Collection[str], gateways: Iterable[str], 
             _fill_table(netlink, name, FURTHER, gateways, own)
             links = [link for link in kernel.consistent(netlink.get_links)() if link.get("IFLA_GROUP") in (FIRST, FURTHER)]
             groups = {link["index"]: link.get("IFLA_GROUP") for link in links}
-            sources = _addresses(netlink) | {index: [address.partition("/")[0] for address in addresses]}
+            sources = _sources(_addresses(netlink) | {index: list(addresses)})
             all_routes = _main_routes(netlink, {link["index"]: link.get("IFLA_IFNAME") for link in links}) | {index: own}
             _set_rules(netlink, set(_rules(groups, sources, all_routes)))
 
@@ -94,10 +97,20 @@ def _rules(groups: Mapping[int, int], sources: Mapping[int, Collection[str]], ro
         for source in sources.get(index, ()):
             version = kernel.version(source)
             taken = {route.destination for other in siblings for route in routes[other] if kernel.version(route.destination) == version}
-            yield from (_Rule(_TO_SIBLING, source, TABLES + index, block) for block in taken - {kernel.DEFAULT[version]})
+            yield from (_Rule(_TO_SIBLING, source, TABLES + index, to) for to in taken - {kernel.DEFAULT[version]})
             too_short = 0 if kernel.DEFAULT[version] in taken else _UNSET
             yield _Rule(_MAIN, source, MAIN_TABLE, "", FURTHER if group == FIRST else FIRST, too_short)
             yield _Rule(_OWN, source, TABLES + index)
+
+
+def _sources(addresses: Mapping[int, Collection[str]]) -> dict[int, list[str]]:
+    """By interface, the block of each address; just the address if another interface is in that block too."""
+
+    def source(index: int, address: str) -> str:
+        others = (network(other) for link, held in addresses.items() if link != index for other in held)
+        return block(address.partition("/")[0]) if any(map(network(address).overlaps, others)) else str(network(address))
+
+    return {index: [source(index, address) for address in held] for index, held in addresses.items()}
 
 
 @kernel.consistent
@@ -105,7 +118,7 @@ def _addresses(netlink: Any) -> dict[int, list[str]]:
     addresses = defaultdict(list)
     for message in netlink.get_addr():
         if message["scope"] == 0:
-            addresses[message["index"]].append(message.get("IFA_LOCAL") or message.get("IFA_ADDRESS"))
+            addresses[message["index"]].append(f"{message.get('IFA_LOCAL') or message.get('IFA_ADDRESS')}/{message['prefixlen']}")
     return addresses
 
 
@@ -121,11 +134,12 @@ def _set_rules(netlink: Any, wanted: set[_Rule]) -> None:
     present = {
         _Rule(
             message.get("FRA_PRIORITY"),
-            message.get("FRA_SRC"),
+            f"{message.get('FRA_SRC')}/{message['src_len']}",
             message.get("FRA_TABLE"),
             f"{message.get('FRA_DST')}/{message['dst_len']}" if message["dst_len"] else "",
             message.get("FRA_SUPPRESS_IFGROUP", _UNSET),
             message.get("FRA_SUPPRESS_PREFIXLEN", _UNSET),
+            message.get("FRA_IIFNAME"),
         )
         for version in {kernel.version(rule.source) for rule in wanted}
         for message in netlink.get_rules(family=kernel.FAMILIES[version])
@@ -139,7 +153,8 @@ def _set_rules(netlink: Any, wanted: set[_Rule]) -> None:
 def _attributes(rule: _Rule) -> dict[str, Any]:
     version = kernel.version(rule.source)
     attributes: dict[str, Any] = {"family": kernel.FAMILIES[version], "priority": rule.priority, "protocol": kernel.PROTOCOL}
-    attributes |= {"table": rule.table, "src": rule.source, "src_len": 32 if version == 4 else 128}
+    source, _, length = rule.source.partition("/")
+    attributes |= {"table": rule.table, "src": source, "src_len": int(length)} | ({"iifname": rule.incoming} if rule.incoming else {})
     if rule.destination:
         destination, _, length = rule.destination.partition("/")
         attributes |= {"dst": destination, "dst_len": int(length)}

@@ -137,8 +137,10 @@ async def test_an_address_answers_by_its_interface_whoever_asks(bed: Bed, netns:
     v6 = {"fd00:10:16::": "eth0 fd00:10:16::1", "fd00:91::": "net1 fd00:91::1"}
     for gateways, outside in ((v4, "198.51.100."), (v6, "2001:db8::")):
         for own, by_gateway in gateways.items():
+            inside(netns, "address", "add", f"{own}77", "dev", by_gateway.split()[0], *(["nodad"] if ":" in own else []))  # a Vip
             for asker in (*gateways, outside):
-                assert way(netns, f"{own}5", f"{asker}9") == (by_gateway.split()[0] if asker == own else by_gateway), (own, asker)
+                for source in (f"{own}5", f"{own}77"):
+                    assert way(netns, source, f"{asker}9") == (by_gateway.split()[0] if asker == own else by_gateway), (source, asker)
         assert way(netns, "", f"{outside}9").startswith(default), "its own connections"
 
 
@@ -151,6 +153,8 @@ async def test_routes_that_the_pod_adds_keep_their_effect(bed: Bed, netns: str) 
         inside(netns, "route", "replace", "default", "via", gateway)
         assert way(netns, source, "198.51.100.9") == f"{name} {gateway}"
         assert way(netns, source, "203.0.113.9") == "tunnel"
+    inside(netns, "netns", "exec", Path(netns).name, "sysctl", "-qw", "net.ipv4.ip_forward=1")
+    assert "dev eth0" in inside(netns, "route", "get", "10.16.0.9", "from", "10.91.0.9", "iif", "net1")  # forwarded; codespell:ignore
 
 
 async def test_answers_follow_a_new_gateway_and_a_new_address(bed: Bed, netns: str) -> None:
@@ -159,10 +163,11 @@ async def test_answers_follow_a_new_gateway_and_a_new_address(bed: Bed, netns: s
     await eventually(lambda: way(netns, "fd00:91::5", "2001:db8::9") == "net1 fd00:91::2", "the new gateway")
     assert way(netns, "10.91.0.5", "198.51.100.9") == "net1 10.91.0.2"
     await bed.call("del", netns, interface="net1", provider=BLUE)
+    inside(netns, "rule", "add", "from", "10.91.0.5", "table", "111099", "protocol", "111")  # as an older version wrote it
     bed.pod(further={BLUE: BLUE_ANNOTATIONS | {"ip_address": "10.91.0.6,fd00:91::6"}, GREEN: GREEN_ANNOTATIONS})
     assert (await bed.add(netns, interface="net1", provider=BLUE)).status == 200
     assert way(netns, "10.91.0.6", "10.92.0.9") == "net1 10.91.0.1"
-    assert "10.91.0.5" not in inside(netns, "rule") and "fd00:91::5" not in inside(netns, "-6", "rule")
+    assert "10.91.0.5" not in inside(netns, "rule")
 
 
 async def test_the_interface_of_another_plugin_answers_by_itself(bed: Bed, netns: str) -> None:
