@@ -8,11 +8,11 @@ verdict of the whole, and no packet is changed.
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterable, Iterator
 
 from ovnloom.agent import openflow
 from ovnloom.agent.flow_keeper import FlowKeeper
-from ovnloom.agent.openflow import Bits, Flow
+from ovnloom.agent.openflow import Bits, Flow, Match
 from ovnloom.agent.ovs import Switch
 
 # The OpenFlow tables of OVN's stages (ovn-northd(8)). Switches and routers share them.
@@ -30,7 +30,7 @@ MATCH_PORTS = {
     "lr_in_gw_redirect": 32,
     "lr_out_undnat": 46,
 }
-LS_IN_STATEFUL, LS_OUT_PRE_ACL = 29, 47
+LS_IN_PRE_ACL, LS_IN_STATEFUL, LS_OUT_PRE_ACL = 12, 29, 47
 
 _COOKIE = 0x6F766E6C6F6F6D04
 _PRIORITY = 65533  # OVN has more only where it skips a stage
@@ -39,19 +39,22 @@ _ZONE = 65534  # stays empty, so a packet is the first of its connection there
 _RELATED, _REPLY, _INVALID, _TRACKED, _DNAT = (1 << bit for bit in (2, 3, 4, 5, 7))  # of ct_state
 _UNTRACKED = {"ct_state": Bits(0, _TRACKED)}
 _COMMIT, _DROP, _BLOCK = 1 << 1, 1 << 9, 1 << 10  # in reg0 of a switch: to commit; if an ACL denies, to drop, or to mark the connection too
+_NO_PODS_PORT = {"reg13": Bits(0, 0xFFFF)}  # ports of and to routers have no zone
 _ROUTED = 1 << 0  # OVN's flags.loopback, in reg10
-_SEEN, _FROM_TUNNEL = 1 << 26, 1 << 27  # unused there; OVN clears the flags on the way to the next switch or router
+_SAVED, _SEEN, _FROM_TUNNEL = 1 << 25, 1 << 26, 1 << 27  # unused there; OVN clears the flags on the way to the next switch or router
 
-_IPV4_UDP, _IPV6, _ANY_FRAGMENT = {"eth_type": 0x0800, "ip_proto": 17}, {"eth_type": 0x86DD}, {"ip_frag": Bits(1, 1)}
-_FRAGMENTS = ({**_IPV4_UDP, **_ANY_FRAGMENT}, {**_IPV6, **_ANY_FRAGMENT})  # later fragments of IPv6 do not show their protocol
+_IPV4: Match = {"eth_type": 0x0800, "ip_proto": 17, "ip_frag": Bits(1, 1)}
+_IPV6: Match = {"eth_type": 0x86DD, "ip_frag": Bits(1, 1)}  # later fragments do not show their protocol
+_FRAGMENTS = (_IPV4, _IPV6)
+_FIRST_FRAGMENTS: list[Match] = [{**packets, "ip_proto": 17, "ip_frag": Bits(1, 3)} for packets in _FRAGMENTS]
 # Neither matches in the second lookup, which has a port and a protocol.
-_LATER_FRAGMENTS = ({**_IPV4_UDP, **_ANY_FRAGMENT, "udp_dst": 0}, {**_IPV6, "ip_frag": Bits(3, 3), "ip_proto": 44})
+_LATER_FRAGMENTS: list[Match] = [{**_IPV4, "udp_dst": 0}, {**_IPV6, "ip_frag": Bits(3, 3), "ip_proto": 44}]
 
 
 async def run(switch: Switch) -> None:
     """Runs until cancelled. On the kernel's datapath it does nothing."""
     await switch.changes.wait_until(lambda: switch.userspace)
-    first, *others = [*_lookups(), *_own_zone()]
+    first, *others = [*_lookups(), *_own_zone(), *_hidden_ports()]
     messages = b"".join([openflow.match_ports_of_fragments(), *map(openflow.add, [first._replace(watched=True), *others])])
     await FlowKeeper(switch, "fragments", lambda: messages if switch.userspace else b"").run()
 
@@ -71,7 +74,8 @@ def _own_zone() -> Iterator[Flow]:
 
     Only where it is needed: the datapath drops a packet that is recirculated more than eight times.
     """
-    in_switch, in_router, tracked_here = {"reg10": Bits(0, _ROUTED)}, {"reg10": Bits(_ROUTED, _ROUTED)}, {"ct_zone": _ZONE}
+    in_switch, in_router = {"reg10": Bits(0, _ROUTED)}, {"reg10": Bits(_ROUTED, _ROUTED)}
+    tracked_here: Match = {"ct_zone": _ZONE}
     # The load balancer has committed the connection. OVN would not find it again, and commit a second one that takes the replies.
     balanced = {**in_switch, "ct_state": Bits(_TRACKED | _DNAT, _TRACKED | _DNAT | _REPLY)}
     just_drop, no_commit = openflow.set_field("reg0", Bits(_DROP, _DROP | _BLOCK)), openflow.set_field("reg0", Bits(0, _COMMIT))
@@ -80,22 +84,34 @@ def _own_zone() -> Iterator[Flow]:
 
     yield from _tracking("lr_in_policy", {**in_router, **_UNTRACKED})
 
-    # Replies that were routed on another node. Unlike the port of a pod, that of a router has no zone in reg13.
+    # Replies that were routed on another node.
     yield from _before(0, {"reg10": Bits(0, _SEEN), "tunnel_id": 0}, _flags(_SEEN), _PRIORITY + 1)
     yield from _before(0, {"reg10": Bits(0, _SEEN)}, _flags(_SEEN | _FROM_TUNNEL))
-    yield from _tracking("lr_out_undnat", {**_UNTRACKED, "reg10": Bits(_FROM_TUNNEL, _FROM_TUNNEL), "reg13": Bits(0, 0xFFFF)})
+    yield from _tracking("lr_out_undnat", {**_UNTRACKED, "reg10": Bits(_FROM_TUNNEL, _FROM_TUNNEL), **_NO_PODS_PORT})
 
     yield from _before(LS_OUT_PRE_ACL, tracked_here, openflow.ct_clear())  # or OVN would take that state for its own
 
 
-def _tracking(stage: str, match: Mapping[str, int | Bits], actions: bytes = b"") -> Iterator[Flow]:
+def _hidden_ports() -> Iterator[Flow]:
+    """A stateless ACL with a port would keep only the first fragment from connection tracking, where the others wait for it."""
+    unsaved, ports = {"reg10": Bits(0, _SAVED)}, ("udp_src", "udp_dst")
+    save = b"".join(map(openflow.push, ports)) + _flags(_SAVED)
+    hide = save + b"".join(openflow.set_field(port, 0) for port in ports)
+    restore = b"".join(map(openflow.pop, reversed(ports))) + openflow.set_field("reg10", Bits(0, _SAVED))
+    for table in (LS_IN_PRE_ACL, LS_OUT_PRE_ACL):
+        yield from _before(table, unsaved, hide, _PRIORITY - 1, _FIRST_FRAGMENTS)
+        yield from _before(table + 1, {"reg10": Bits(_SAVED, _SAVED)}, restore, _PRIORITY, _FIRST_FRAGMENTS)
+    yield from _before(LS_OUT_PRE_ACL, {**unsaved, **_NO_PODS_PORT}, save, _PRIORITY + 1, _FIRST_FRAGMENTS)  # routers track in this table
+
+
+def _tracking(stage: str, match: Match, actions: bytes = b"") -> Iterator[Flow]:
     table = MATCH_PORTS[stage]
     return (Flow(_COOKIE, _PRIORITY, {**packets, **match}, actions + openflow.ct(_ZONE, table), table) for packets in _FRAGMENTS)
 
 
-def _before(table: int, match: Mapping[str, int | Bits], actions: bytes, priority: int = _PRIORITY) -> Iterator[Flow]:
+def _before(table: int, match: Match, actions: bytes, priority: int = _PRIORITY, fragments: Iterable[Match] = _FRAGMENTS) -> Iterator[Flow]:
     """Fragments get *actions*, after which they must not *match* any more, and then OVN's flows of *table*."""
-    return (Flow(_COOKIE, priority, {**packets, **match}, actions + openflow.resubmit(table), table) for packets in _FRAGMENTS)
+    return (Flow(_COOKIE, priority, {**packets, **match}, actions + openflow.resubmit(table), table) for packets in fragments)
 
 
 def _flags(bits: int) -> bytes:

@@ -1,4 +1,4 @@
-"""What the agent says of its node in annotations of the Node: the chassis, the addresses of its tunnels, and the MTU of its pods."""
+"""What the agent says of its node in annotations of the Node: the chassis, its tunnels' addresses, its pods' MTU, and the datapath."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ from ovnloom.core.kube.cache import Cache
 from ovnloom.core.kube.client import MERGE_PATCH, ApiError, Client
 from ovnloom.core.kube.kinds import NODES
 from ovnloom.core.kube.wire import decode
-from ovnloom.core.names import CHASSIS, POD_MTU, TUNNEL_ADDRESSES
+from ovnloom.core.names import CHASSIS, POD_MTU, TUNNEL_ADDRESSES, USERSPACE_DATAPATH
 from ovnloom.core.wait import Signal
 
 log = structlog.get_logger()
@@ -53,4 +53,6 @@ class NodeAnnotations:
         node, ids = self._nodes.get("", self._node_name), self._switch.external_ids
         values = {CHASSIS: ids.get("system-id", ""), TUNNEL_ADDRESSES: ids.get("ovn-encap-ip", ""), POD_MTU: str(self._host.mtu or "")}
         present = node.metadata.annotations if node else values
+        if values[CHASSIS] and (self._switch.userspace or USERSPACE_DATAPATH in present):
+            values[USERSPACE_DATAPATH] = str(self._switch.userspace).lower()
         return {key: value for key, value in values.items() if value and present.get(key) != value} or None

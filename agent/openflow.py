@@ -43,12 +43,15 @@ class Bits(NamedTuple):
     mask: int
 
 
+Match = Mapping[str, int | Bits]
+
+
 class Flow(NamedTuple):
     """Without *actions*, packets that *match* are dropped. The switch tells when a flow that is *watched* is deleted."""
 
     cookie: int
     priority: int
-    match: Mapping[str, int | Bits]
+    match: Match
     actions: bytes = b""
     table: int = 0
     watched: bool = False
@@ -84,6 +87,14 @@ def set_field(name: str, value: int | Bits) -> bytes:
     return _extension(33, field + bytes(-(10 + len(field)) % 8))  # the standard action takes no mask in this version
 
 
+def push(name: str) -> bytes:
+    return _stack(27, name)
+
+
+def pop(name: str) -> bytes:
+    return _stack(28, name)
+
+
 def resubmit(table: int, *, ct: bool = False) -> bytes:
     """With *ct*, the lookup takes addresses, protocol and ports from the first packet of the connection. The packet stays as it is."""
     same_port = 0xFFF8
@@ -97,6 +108,11 @@ def ct(zone: int, table: int) -> bytes:
 
 def ct_clear() -> bytes:
     return _extension(43, bytes(6))
+
+
+def _stack(subtype: int, name: str) -> bytes:
+    group, number, size = _FIELDS[name]
+    return _extension(subtype, struct.pack("!2xHBBH6x", group, number << 1, size, 8 * size))
 
 
 def _extension(subtype: int, body: bytes) -> bytes:

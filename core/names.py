@@ -47,6 +47,7 @@ POD_MTU = "ovnloom.io/pod-mtu"  # on Nodes: the MTU of its pods' interfaces, whe
 NODE_GATEWAY = "ovnloom.io/gateway"  # on Nodes: the next hop that it runs in an external Subnet, as JSON
 NODE_GATEWAY_LABEL = ANNOTATION + "node-ext-gw"  # "true" while it runs that, "false" afterwards; written by the agent
 NODE_GATEWAY_ERROR = "ovnloom.io/gateway-error"  # on Nodes: why it cannot; written by the agent
+USERSPACE_DATAPATH = "ovnloom.io/userspace-datapath"  # on Nodes: "true" if its switch forwards in userspace; written by the agent
 WIREGUARD_KEYS = "ovnloom.io/wireguard-keys"  # on Nodes: its public keys, signed with its certificate; written by the agent
 ROTATE_KEY = "ovnloom.io/rotate-key"  # on Nodes: each new value makes the node replace its key
 TUNNEL_MODE = "ovnloom.io/encryption"  # a label of Nodes: whether its tunnels are encrypted; written by the agent

@@ -5,9 +5,11 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from ovnloom.plugins.nat.decision import Translation, with_same_target
+from ovnloom.plugins.nat.placement import placement_of
 from ovnloom.plugins.nat.policies import ways_of
 from ovnloom.plugins.nat.rules import OVN_DNAT_RULES, OVN_FIPS, OvnDnatRule, OvnFip, OvnSnatRule, RouterLBRule, kind_and_name
-from ovnloom.sdk import ClusterConfig, View
+from ovnloom.sdk import NODES, PODS, ClusterConfig, View
+from ovnloom.sdk.names import POD_MTU, USERSPACE_DATAPATH
 
 
 def limits_of(translation: Translation, view: View, cluster: ClusterConfig) -> list[str]:
@@ -39,3 +41,26 @@ def _limits(translation: Translation, view: View, cluster: ClusterConfig) -> Ite
         yield "the target is the Vip of a SwitchLBRule, so only its ports are forwarded, and ping gets no reply"
     if (isinstance(rule, RouterLBRule) or target.switch_rules) and translation.vpc == cluster.router:
         yield "nodes get no reply at this address; a Service of the type LoadBalancer serves them, too"
+    if isinstance(rule, OvnFip) or (isinstance(rule, OvnDnatRule) and rule.protocol == "udp"):
+        yield from _lost_datagrams(translation, view, cluster)
+
+
+def _lost_datagrams(translation: Translation, view: View, cluster: ClusterConfig) -> Iterator[str]:
+    """Which UDP datagrams above the MTU do not reach the Pod."""
+    rule, lease, subnet = translation.rule, translation.target.lease, translation.target.subnet
+    pod = view.get(PODS, lease.owner.name, lease.owner.namespace) if lease and lease.owner.resource == PODS.resource else None
+    node = view.get(NODES, pod.spec.node_name) if pod else None
+    if node is None:
+        return
+    userspace, usual = node.metadata.annotations.get(USERSPACE_DATAPATH) == "true", node.metadata.annotations.get(POD_MTU, "")
+    ipv4 = any(":" not in external_ip for external_ip, _ in translation.pairs)
+    # To change an address without connection tracking, that datapath updates a checksum in every fragment, where most have data.
+    if userspace and ipv4 and isinstance(rule, OvnFip) and placement_of(rule, translation, view, cluster).mac:
+        yield "on the userspace datapath, IPv4 fragments do not pass a distributed rule; for UDP above the MTU, set spec.type: centralized"
+    if not (subnet and (mtu := subnet.spec.mtu) and usual.isdecimal() and len(usual) < 6 and mtu < int(usual)):
+        return
+    loss = f"lose UDP packets above {mtu} bytes at this address; send them to the Pod's own"
+    if userspace:  # it fails to translate the ICMP error that tells them the MTU
+        yield f"on the userspace datapath, Pods of other Subnets may {loss}"
+    elif isinstance(rule, OvnFip) and translation.vpc != cluster.router:  # OVN sends none for what has turned around at the external port
+        yield f"Pods in other Subnets of Vpc {translation.vpc} {loss}"

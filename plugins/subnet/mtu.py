@@ -8,7 +8,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator, Mapping
 
 from ovnloom.sdk import NODES, SUBNETS, Contribution, Row, RowKey, SetElement, Subnet, View
-from ovnloom.sdk.names import POD_MTU, group
+from ovnloom.sdk.names import POD_MTU, USERSPACE_DATAPATH, group
 
 INDEX = "own mtu"
 
@@ -22,6 +22,16 @@ def usual_mtu(view: View) -> int:
     """The MTU of pods whose Subnet has none, as the agents publish it; where nodes differ, the smallest; 0: not known yet."""
     texts = (node.metadata.annotations.get(POD_MTU, "") for node in view.list(NODES))
     return min((int(text) for text in texts if text.isdecimal() and len(text) < 6), default=0)
+
+
+def lost_datagrams(subnet: Subnet, view: View) -> Iterator[str]:
+    """The userspace datapath damages the MTU in an ICMPv6 error that it translates, and does not translate errors about fragments."""
+    own = subnet.spec.mtu
+    if own and own < usual_mtu(view) and any(node.metadata.annotations.get(USERSPACE_DATAPATH) == "true" for node in view.list(NODES)):
+        yield (
+            f"spec.mtu: on the userspace datapath, Pods of other Subnets may lose UDP packets above {own} bytes that they send to a "
+            "Service or an external address of these Pods; send them to the Pods' own addresses"
+        )
 
 
 def router_port_options(subnet: Subnet, view: View) -> Mapping[str, str]:

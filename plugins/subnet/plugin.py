@@ -131,6 +131,7 @@ class SubnetPlugin(Plugin):
         yield from () if wrong else self._addresses_left_out(obj, view)
         yield from () if wrong else node_network.errors(obj, view, self.cluster)
         yield from map(Warn, unknown_provider(obj.spec))
+        yield from map(Warn, mtu.lost_datagrams(obj, view))
         for other in () if wrong else overlapping_subnets(obj, self.cluster.router, view):
             if precedence(other, view) < precedence(obj, view):
                 yield (

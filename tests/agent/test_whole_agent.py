@@ -18,7 +18,7 @@ from ovnloom.agent.main import Agent, Options, run
 from ovnloom.core import packages
 from ovnloom.core.config import Config
 from ovnloom.core.kube.client import Client
-from ovnloom.core.names import NODE_GATEWAY, NODE_GATEWAY_LABEL, OWNER_UID, POD_MTU, TUNNEL_ADDRESSES
+from ovnloom.core.names import NODE_GATEWAY, NODE_GATEWAY_LABEL, OWNER_UID, POD_MTU, TUNNEL_ADDRESSES, USERSPACE_DATAPATH
 from ovnloom.core.plugins import AGENT, load
 from tests.agent.conftest import NODE_NOTES, PATIENCE, POD_NOTES, P
 from tests.agent.node import Node, sh, wait
@@ -83,6 +83,7 @@ async def test_from_a_bare_node_to_a_pod_and_a_restart_without_a_write(a_node: N
         assert (tmp_path / conflist.FILE).exists()
         told = await asyncio.wait_for(agent.objects.until(lambda: told_of(agent)), PATIENCE)
         assert (told[f"{P}chassis"], told[TUNNEL_ADDRESSES], told[POD_MTU]) == ("chassis-1", "192.0.2.1", str(agent.host.mtu))
+        assert told[USERSPACE_DATAPATH] == "true"
         written = agent.client.writes
         assert written <= 2, "the MTU may be known later than the rest"
         await asyncio.to_thread(api.request, "PATCH", "/api/v1/nodes/node1/status", unavailable("True"), content_type=MERGE)

@@ -104,6 +104,12 @@ async def test_services_and_policies(bed: Bed) -> None:
             *(piece(endpoint(one), of="echo", namespace="d", name=f"echo-{n}", ports=backs) for n, one in enumerate(server)),
         )
         assert not await unanswered(site, "client", vips, 54)
+        stateless = {"direction": "to-lport", "priority": 1000, "match": f"udp.dst == {closed}", "action": "allow-stateless"}
+        await live.apply(
+            manifest("Subnet", "s65", acls=[stateless, {**stateless, "direction": "from-lport", "match": f"udp.src == {closed}"}])
+        )
+        assert not await unanswered(site, "client", server, closed)
+        await live.apply(manifest("Subnet", "s65", acls=[]))
 
         for name, direction in (("server", "ingress"), ("client", "egress")):
             rules = {direction: [{"ports": [{"protocol": "UDP", "port": PORT}]}], "policyTypes": [direction.title()]}

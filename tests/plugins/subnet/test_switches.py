@@ -9,7 +9,7 @@ import pytest
 
 from ovnloom.core.config import ClusterConfig
 from ovnloom.core.kube.kinds import PODS, SUBNETS
-from ovnloom.core.names import ALLOW_ANY_SENDER, POD_MTU
+from ovnloom.core.names import ALLOW_ANY_SENDER, POD_MTU, USERSPACE_DATAPATH
 from ovnloom.core.testing import FakeCluster, node, pod
 from ovnloom.plugins.subnet.plugin import SubnetPlugin
 from ovnloom.plugins.vpc.plugin import VpcPlugin
@@ -54,6 +54,13 @@ def test_senders_are_told_an_mtu_that_only_this_subnet_has(world: FakeCluster) -
     for usual in (0, 1300):
         world.apply(subnet(mtu=usual, routeTable=""), node("n1", annotations={POD_MTU: "1300"}))
         assert not world.rows("Logical_Router_Port")["ovn-cluster-blue"]["options"]
+
+
+def test_a_smaller_mtu_names_its_limit_on_the_userspace_datapath(world: FakeCluster) -> None:
+    world.apply(subnet(mtu=1300), node("n1", annotations={POD_MTU: "1400"}))
+    assert not world.failures
+    world.apply(node("n1", annotations={USERSPACE_DATAPATH: "true"}))
+    assert "may lose UDP packets above 1300 bytes" in world.failures[-1].message
 
 
 def test_pods_with_a_larger_mtu_than_others_are_told_so(world: FakeCluster) -> None:
