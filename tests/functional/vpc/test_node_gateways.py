@@ -71,7 +71,8 @@ async def test_traffic_leaves_by_the_gateways_that_live(ovn: Ovn, connect: Open)
         manifest("OvnSnatRule", "snat", ovnEip="snat", vpcSubnet="inside"),
         "{apiVersion: v1, kind: Namespace, metadata: {name: blue}}",
     )
-    world.apply(pod("client", "blue", "n2"), *service("any", "default", "10.96.0.9", "10.16.0.9"))  # now the external switch tracks
+    world.apply(pod("client", "blue", "n2"))
+    world.apply(*service("other", "default", FAR[0], "10.16.0.9"))  # the external switch must not balance or track the Vpc's traffic
     assert not world.failures
     ovn.northd()
     session = await connect(ovn.remote("nb"))
