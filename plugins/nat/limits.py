@@ -8,7 +8,7 @@ from ovnloom.plugins.nat.decision import Translation, with_same_target
 from ovnloom.plugins.nat.placement import placement_of
 from ovnloom.plugins.nat.policies import ways_of
 from ovnloom.plugins.nat.rules import OVN_DNAT_RULES, OVN_FIPS, OvnDnatRule, OvnFip, OvnSnatRule, RouterLBRule, kind_and_name
-from ovnloom.sdk import NODES, PODS, ClusterConfig, View
+from ovnloom.sdk import NODES, PODS, SUBNETS, ClusterConfig, View
 from ovnloom.sdk.names import POD_MTU, USERSPACE_DATAPATH
 
 
@@ -57,10 +57,13 @@ def _lost_datagrams(translation: Translation, view: View, cluster: ClusterConfig
     # To change an address without connection tracking, that datapath updates a checksum in every fragment, where most have data.
     if userspace and ipv4 and isinstance(rule, OvnFip) and placement_of(rule, translation, view, cluster).mac:
         yield "on the userspace datapath, IPv4 fragments do not pass a distributed rule; for UDP above the MTU, set spec.type: centralized"
-    if not (subnet and (mtu := subnet.spec.mtu) and usual.isdecimal() and len(usual) < 6 and mtu < int(usual)):
+    if not (usual.isdecimal() and len(usual) < 6):
         return
-    loss = f"lose UDP packets above {mtu} bytes at this address; send them to the Pod's own"
-    if userspace:  # it fails to translate the ICMP error that tells them the MTU
-        yield f"on the userspace datapath, Pods of other Subnets may {loss}"
-    elif isinstance(rule, OvnFip) and translation.vpc != cluster.router:  # OVN sends none for what has turned around at the external port
+    # The router's external port has the smallest MTU of the Vpc, and that datapath fails to translate the ICMP error which names it.
+    sizes = [other.spec.mtu for other in view.select(SUBNETS, "vpc", translation.vpc) if other.spec.mtu] if userspace else []
+    if sizes and min(sizes) < int(usual):
+        yield f"on the userspace datapath, Pods may lose UDP packets above {min(sizes)} bytes at this address, the smallest mtu in this Vpc"
+    elif isinstance(rule, OvnFip) and translation.vpc != cluster.router and subnet and 0 < (subnet.spec.mtu or 0) < int(usual):
+        # OVN sends no ICMP error for a packet that has turned around at the external port.
+        loss = f"lose UDP packets above {subnet.spec.mtu} bytes at this address; send them to the Pod's own"
         yield f"Pods in other Subnets of Vpc {translation.vpc} {loss}"

@@ -149,8 +149,9 @@ def _routed_requests(gateway: GatewayEntry) -> NftChain:
 
 def _replies_to_outside(gateway: GatewayEntry) -> Iterator[PodNetworkState | ForEntry]:
     """A host on a VLAN with ``u2oInterconnection`` has an address of the Vpc, but asks an EIP from outside. Its replies go there."""
-    reply = f'iifname "{INTERNAL}" ct direction reply ct status & (snat | dnat) == dnat'
-    yield NftChain("replies_to_outside", (f"{reply} meta mark set {_TO_OUTSIDE}",), "type filter hook prerouting priority mangle")
+    marking = f"ct direction reply ct status & (snat | dnat) == dnat meta mark set {_TO_OUTSIDE}"
+    yield NftChain("replies_to_outside", (f'iifname "{INTERNAL}" {marking}',), "type filter hook prerouting priority mangle")
+    yield NftChain("errors_to_outside", (marking,), "type route hook output priority mangle")  # the gateway's own, about the MTU
     for way_out in (route for route in gateway.routes if route.link == EXTERNAL and route.destination.endswith("/0")):
         family, hops = family_of(way_out.destination), (NextHop(EXTERNAL, way_out.gateway, onlink=way_out.onlink),)
         yield PodRoutingRule(4 if family == 4 else 6, _TO_OUTSIDE, _TO_OUTSIDE, mark=_TO_OUTSIDE)

@@ -30,7 +30,7 @@ def lost_datagrams(subnet: Subnet, view: View) -> Iterator[str]:
     if own and own < usual_mtu(view) and any(node.metadata.annotations.get(USERSPACE_DATAPATH) == "true" for node in view.list(NODES)):
         yield (
             f"spec.mtu: on the userspace datapath, Pods of other Subnets may lose UDP packets above {own} bytes that they send to a "
-            "Service or an external address of these Pods; send them to the Pods' own addresses"
+            "Service of these Pods, or to any external address of this Vpc; keep such packets below that size, or leave out spec.mtu"
         )
 
 

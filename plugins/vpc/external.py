@@ -185,6 +185,12 @@ def contributions(external_port: ExternalPort, vpc: Vpc, view: View) -> Iterator
         yield from _too_big_policies(external_port, lease) if options else ()
 
 
+def families_of_errors(external_ports: Sequence[ExternalPort], view: View) -> set[int]:
+    """The address families in which one of the ports sends ICMP errors about the MTU."""
+    sending = (port for port in external_ports if (nodes := gateways(port, view)) and _mtu_options(port, nodes, view))
+    return {block.version for port in sending for block in port.subnet.blocks}
+
+
 def _mtu_options(external_port: ExternalPort, gateway_nodes: Sequence[Gateway], view: View) -> Mapping[str, str]:
     """If a Subnet of the Vpc has a smaller ``mtu`` than the external network, this port tells senders of larger packets.
 

@@ -171,7 +171,7 @@ class VpcPlugin(Plugin):
         yield from routing.policies(name, routed)
         own_addresses = [gateway for subnet in routed if subnet.routed_by_vpc for gateway in subnet.spec.gateway.split(",")]
         own_addresses += (str(side.address) for peering in vpc.spec.vpc_peerings for side in peerings.local_addresses(peering))
-        yield from rows.dead_ends(name, routing.without_default_route(), own_addresses)
+        yield from rows.dead_ends(name, routing.without_default_route(external.families_of_errors(external_ports, view)), own_addresses)
         yield from rows.policies(vpc, source_routes.CHAIN if routing.hiding else "")
         rerouted = [hop for policy in vpc.spec.policy_routes if policy.action == "reroute" for hop in policy.next_hops]
         # the plugin underlay adds the routes to these

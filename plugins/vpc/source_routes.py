@@ -47,10 +47,13 @@ class Routing:
         hiding_rows = {id(route.row) for route in self.hiding}
         self.routes = [route.row for route in routes if id(route.row) not in hiding_rows]
 
-    def without_default_route(self) -> set[tuple[str, int]]:
-        """Each table and family that needs one: without a route, OVN drops a packet before policies see it."""
+    def without_default_route(self, own_families: Iterable[int]) -> set[tuple[str, int]]:
+        """Each table and family that needs one: without a route, OVN drops a packet before policies see it.
+
+        In *own_families*, policies steer packets of the router itself, which no source route covers.
+        """
         defaults = {(route.table, route.block.version) for route in self._by_destination if not route.block.prefix}
-        return {(route.table, route.block.version) for route in self.hiding} - defaults
+        return {*((route.table, route.block.version) for route in self.hiding), *(("", family) for family in own_families)} - defaults
 
     def policies(self, router: str, subnets: Sequence[Subnet]) -> Iterator[Row]:
         """The policies for *hiding*. A policy cannot ask for the route table, so the blocks of *subnets* stand for theirs."""

@@ -134,6 +134,8 @@ def test_senders_outside_learn_the_smallest_mtu_of_its_subnets(cluster: FakeClus
         assert cluster.rows("Logical_Router_Port")[PORT].get("options", {}).get("gateway_mtu") == told
         ways = [row.get("nexthops") or None for row in cluster.rows("Logical_Router_Policy").values() if "icmp4.code == 4" in row["match"]]
         assert sorted(ways, key=bool) == ([None, {"10.5.204.1"}] if told else []), "by the routes if they lead there, else by its gateway"
+        defaults = [row for row in cluster.rows("Logical_Router_Static_Route").values() if row["nexthop"] == "10.66.0.1"]
+        assert ("0.0.0.0/0" in {row["ip_prefix"] for row in defaults}) == bool(told), "without a route, no policy would see them"
 
 
 def test_the_only_node_that_is_ready_is_the_only_gateway(cluster: FakeCluster) -> None:
