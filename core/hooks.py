@@ -230,7 +230,7 @@ class ControllerHooks:
 
         | for | return |
         |---|---|
-        | OVN | ``Row``, ``MapEntries``, ``SetElement`` |
+        | OVN | ``Row``, ``MapEntries``, ``SetElement``, ``Tombstone`` |
         | Kubernetes | ``Annotations``, ``Labels``, ``SpecDefault``, ``Finalizer``, ``ManagedObject`` |
         | addresses | ``SubnetAddresses``, ``AddressPool`` |
 

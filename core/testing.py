@@ -356,6 +356,7 @@ class FakeCluster(DryRun):
         batch = super().step()
         self._stepping = False
         self.repairs += batch.repairs
+        self._timers += [(self.now + seconds, key) for seconds, key in batch.timers]
         return batch
 
     def record_failures(self, failures: Sequence[Failure]) -> None:

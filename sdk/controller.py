@@ -22,6 +22,7 @@ from ovnloom.core.desired.values import (
     SetElement,
     SpecDefault,
     SubnetAddresses,
+    Tombstone,
     Value,
 )
 from ovnloom.core.errors import ConfigError, Invalid, NotYet, Retry, Warn, Wrong, shown
@@ -157,6 +158,7 @@ __all__ = [
     "SubnetAddresses",
     "SubnetSpec",
     "Table",
+    "Tombstone",
     "UnsupportedFields",
     "Value",
     "View",

@@ -492,6 +492,7 @@ def others_rows_stay(plugin: Installed) -> Faults:
     for document in reversed(plugin.example):
         kind, metadata = cluster.kind_of(document), document["metadata"]
         cluster.delete(kind, metadata["name"], metadata.get("namespace", "default") if kind.namespaced else "")
+    cluster.elapse(3600)  # tombstones
     after = _rows(cluster)
     for (table, key, column), (old, new) in _differences(before, after).items():
         yield f"{table} `{key}`: {column} was {old!r:.80}, and without the example's objects it is {new!r:.80}"

@@ -22,6 +22,7 @@ from ovnloom.core.desired.values import (
     SetElement,
     SpecDefault,
     SubnetAddresses,
+    Tombstone,
 )
 from ovnloom.core.errors import Invalid
 from ovnloom.core.kube.resource import Key
@@ -79,6 +80,13 @@ def check_and_pack(contributions: Iterable[Any], kinds: Container[str]) -> Packe
         elif type_ is AddressPool:
             texts = (contribution.name, contribution.subnet, *contribution.addresses)
             _named(contribution, (*texts, *(contribution.only_for or ())), tuple)
+        elif type_ is Tombstone:
+            if not _all(contribution.rows, frozenset((Row,))) or not _all(contribution.elements, frozenset((SetElement,))):
+                raise TypeError(f"{contribution}: its rows must be of the type Row, and its elements of the type SetElement")
+            _named(contribution, (contribution.of,), tuple)
+            if type(contribution.seconds) not in (int, float):
+                raise TypeError(f"{contribution}: seconds must be a number")
+            check_and_pack((*contribution.rows, *contribution.elements), kinds)
         else:
             raise TypeError(f"{contribution!r} is none of {_NAMES}")
     return pack(contributions)  # raises TypeError for nested values of a wrong type

@@ -21,6 +21,7 @@ from ovnloom.core.desired.values import (
     SetElement,
     SpecDefault,
     SubnetAddresses,
+    Tombstone,
     Value,
 )
 from ovnloom.core.kube.resource import Key
@@ -72,6 +73,11 @@ _CODECS = (
         msgspec.structs.astuple,
         lambda name, subnet, addresses, only_for: AddressPool(name, subnet, tuple(addresses), only_for and tuple(only_for)),
     ),
+    _Codec(
+        Tombstone,
+        lambda tombstone: (tombstone.of, tombstone.seconds, _encode(tombstone.rows), _encode(tombstone.elements)),
+        lambda of, seconds, rows, elements: Tombstone(of, seconds, tuple(_decode(rows)), tuple(_decode(elements))),
+    ),
 )
 _TO_PLAIN = {codec.type: (number, codec.to_plain) for number, codec in enumerate(_CODECS)}
 # MessagePack has one type of sequence. So these are encoded as a sequence that begins with their position here.
@@ -103,7 +109,11 @@ class Unpacker:
     def unpack(self, packed: Packed) -> Sequence[Contribution]:
         if (recent := self._recent.get(packed)) is not None:
             return recent
-        return [_CODECS[number].from_plain(*fields) for number, fields in msgspec.msgpack.decode(packed)]
+        return _decode(packed)
+
+
+def _decode(packed: Packed) -> list[Any]:
+    return [_CODECS[number].from_plain(*fields) for number, fields in msgspec.msgpack.decode(packed)]
 
 
 def _encode(contributions: Sequence[Contribution]) -> Packed:
@@ -111,13 +121,13 @@ def _encode(contributions: Sequence[Contribution]) -> Packed:
 
 
 def _groups(contributions: Iterable[Contribution]) -> Iterator[list[Contribution]]:
-    """Contributions that are packed together: rows and objects alone, fields of objects by target, and all others."""
+    """Contributions that are packed together: rows, objects and tombstones alone, fields of objects by target, and all others."""
     fields: dict[Key, list[Contribution]] = {}
     rest: list[Contribution] = []
     for contribution in contributions:
         if isinstance(contribution, FIELD_TYPES):
             fields.setdefault(contribution.target, []).append(contribution)
-        elif isinstance(contribution, (Row, ManagedObject)):
+        elif isinstance(contribution, (Row, ManagedObject, Tombstone)):
             yield [contribution]
         else:
             rest.append(contribution)

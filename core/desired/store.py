@@ -28,6 +28,7 @@ from ovnloom.core.desired.values import (
     SetElement,
     SpecDefault,
     SubnetAddresses,
+    Tombstone,
 )
 from ovnloom.core.kube.resource import Key
 from ovnloom.core.ovn.schema import OWNER_TAG
@@ -378,6 +379,8 @@ class _Wanted:
                         wanted.subnets[name] = contribution
                     case AddressPool():
                         wanted.pools[contribution.full_name] = contribution
+                    case Tombstone():  # the engine keeps these
+                        pass
                     case _:  # fields: all that are for one object are packed together
                         wanted.fields[contribution.target] = packed
         return wanted

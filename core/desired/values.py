@@ -106,6 +106,21 @@ class SetElement(msgspec.Struct, frozen=True):
     element: Atom
 
 
+class Tombstone(msgspec.Struct, frozen=True):
+    """What exists for *seconds* after the plugin has stopped returning it, for packets that are still under way then.
+
+    Nothing is written while it is returned. When some of its *elements* are no longer returned with the same *of*, these
+    elements and the *rows* are written, in the transaction that has the rest of the change. *of* names what they outlive.
+
+    A controller that starts knows no tombstones, and deletes their rows. In tests, ``cluster.elapse`` lets their time pass.
+    """
+
+    of: str
+    seconds: float
+    rows: tuple[Row, ...]
+    elements: tuple[SetElement, ...]
+
+
 class Annotations(msgspec.Struct, frozen=True):
     """Annotations of the object *target*: ``Annotations(key_of(PODS, pod), {"example.com/mbit": "10"})``. They are written after the rows.
     One whose value is ``None`` is removed.
@@ -232,7 +247,17 @@ class AddressPool(msgspec.Struct, frozen=True):
 
 
 Contribution: TypeAlias = (
-    Row | MapEntries | SetElement | Annotations | Labels | SpecDefault | Finalizer | ManagedObject | SubnetAddresses | AddressPool
+    Row
+    | MapEntries
+    | SetElement
+    | Tombstone
+    | Annotations
+    | Labels
+    | SpecDefault
+    | Finalizer
+    | ManagedObject
+    | SubnetAddresses
+    | AddressPool
 )
 
 

@@ -46,6 +46,7 @@ class Batch:
     number of operations.
 
     *refresh* names kinds that must be listed again, because their cache is too old. *now* is the time of the step in seconds.
+    *timers* say after how many seconds to call ``Engine.retry`` with which key.
     """
 
     units: list[Unit] = field(default_factory=list)
@@ -55,3 +56,4 @@ class Batch:
     failures: list[Failure] = field(default_factory=list)
     repairs: list[Repair] = field(default_factory=list)
     now: float = 0.0
+    timers: list[tuple[float, Key]] = field(default_factory=list)

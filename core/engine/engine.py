@@ -109,7 +109,8 @@ class Engine:
         self.marks.listed(resource)
 
     def retry(self, key: Key) -> None:
-        """``Failure.retry`` seconds have passed: renders *key* again and compares its rows."""
+        """``Failure.retry`` seconds have passed: renders *key* again and compares its rows. It also ends a timer of a ``Batch``."""
+        self.rendering.tombstones.expire(key)
         self.mark(key)
         self.pending_rows.retry(key)
 

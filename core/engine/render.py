@@ -22,6 +22,7 @@ from ovnloom.core.engine.ignored_fields import IgnoredFields
 from ovnloom.core.engine.marks import Marks
 from ovnloom.core.engine.report import Report
 from ovnloom.core.engine.selector_sets import SELECTOR_SETS_PLUGIN, SelectorSets
+from ovnloom.core.engine.tombstones import Tombstones
 from ovnloom.core.engine.work_queue import not_allocated
 from ovnloom.core.errors import Invalid, Retry, Warn
 from ovnloom.core.ipam.address_claims import SubnetNotReady
@@ -66,6 +67,7 @@ class Rendering:
         self.marks = Marks(caches, order, self.object)
         self.queue = self.marks.queue
         self.report = Report()
+        self.tombstones = Tombstones(self._contribute)
         self.hook_calls = HookCalls(plugins, caches, self.report, self.queue.add)
         self.errors: dict[Key, list[str]] = {}
         self.warnings: dict[Key, tuple[str, ...]] = {}  # warnings about objects that are applied
@@ -150,7 +152,7 @@ class Rendering:
         # an address that was refused may be free by now: these objects are rendered again
         batch.failures = [failure for failure in self.report.take() if failure.reason != NO_ADDRESS or failure.key not in self.queue]
         batch.failures += self.conflicts.report()
-        batch.refresh = self.marks.take_kinds_to_list()
+        batch.refresh, batch.timers = self.marks.take_kinds_to_list(), self.tombstones.take_timers()
 
     def _next(self) -> Key | None:
         if not self.addresses.restored and (self.queue.is_at_pods or (self._without_own_addresses and not self.queue)):
@@ -326,7 +328,7 @@ class Rendering:
 
     def _ask_desired_state(self, key: Key, obj: Object, view: View, skipped_plugins: frozenset[str]) -> None:
         rendered_by, failed = {SELECTOR_SETS_PLUGIN}, set[str]()
-        publishable, contributed_before = True, self._store.plugins_of(key)
+        publishable, contributed_before = True, self._plugins_of(key)
         for outcome in self.hook_calls.call("desired_state", key, obj, view, not_asked=skipped_plugins):
             if outcome.error:
                 self._note_failure(key, outcome.plugin, outcome.error)
@@ -400,7 +402,7 @@ class Rendering:
         self.retries.forget(key)
         self.hook_calls.breakers.forget(key)
         self._note_rendered(self.incomplete.forget(key))
-        for plugin in self._store.plugins_of(key):
+        for plugin in self._plugins_of(key):
             self._contribute(key, plugin, {})
         self.conflicts.forget(key)
         self.address_claims.drop(key)
@@ -416,8 +418,12 @@ class Rendering:
 
     # what plugins contribute for it
 
+    def _plugins_of(self, key: Key) -> tuple[str, ...]:
+        """Those that have returned anything for *key*; one may be named twice."""
+        return self._store.plugins_of(key) + self.tombstones.plugins_of(key)
+
     def _contribute(self, key: Key, plugin: str, contributions: PackedContributions) -> Changes:
-        return self._propagate(key, self._store.replace(key, plugin, contributions))
+        return self._propagate(key, self._store.replace(key, plugin, self.tombstones.take_from(key, plugin, contributions)))
 
     def _exchange(self, key: Key, plugin: str, removed: Collection[Packed], added: PackedContributions) -> bool:
         if (changes := self._store.exchange(key, plugin, removed, added)) is None:

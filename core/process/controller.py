@@ -217,6 +217,8 @@ class Controller:
                 committed_at = clock() if batch.units else committed_at
                 writes, failures = self.engine.done(batch, results)
                 self._report(failures)
+                for seconds, key in batch.timers:
+                    asyncio.get_running_loop().call_later(seconds, self._retry, key)
                 self._report_repairs(batch)
                 self.metrics.batch(batch, results, failures)
                 self.publishing.publish(writes)
@@ -247,7 +249,7 @@ class Controller:
         for failure in failures:
             if failure.retry is not None:
                 self.kube_ovn_metrics.retries.labels(failure.key.resource).inc()
-                asyncio.get_running_loop().call_later(failure.retry, self._retry, failure)
+                asyncio.get_running_loop().call_later(failure.retry, self._retry, failure.key)
             if failure.reason != WAITING and self._warn(failure.key, failure.reason, failure.message):
                 log.warning("object.failed", object=str(failure.key), reason=failure.reason, message=failure.message)
 
@@ -266,8 +268,8 @@ class Controller:
             self.events.warn(kind, obj, reason, message)
         return obj is not None
 
-    def _retry(self, failure: Failure) -> None:
-        self.engine.retry(failure.key)
+    def _retry(self, key: Key) -> None:
+        self.engine.retry(key)
         self._wake()
 
     # called when something changed

@@ -129,6 +129,7 @@ class LoadBalancerPlugin(Plugin):
             return
         yield from rows.attach_balancers(frontend)
         yield from rows.reply_policies(service, frontend)
+        yield from rows.against_leaks(frontend, view, self.cluster)
         yield from return_paths(frontend.backend_subnets(view), view, self.cluster)
         for message in self._limitations(service, frontend):
             view.warn(message, "ServedInPart")

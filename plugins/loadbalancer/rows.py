@@ -2,13 +2,15 @@
 
 from __future__ import annotations
 
+from collections import defaultdict
 from collections.abc import Collection, Iterator
 from contextlib import suppress
 from hashlib import sha256
 
 from ovnloom.plugins.loadbalancer.frontend import DRAINING_ROLE, PROTOCOLS, Backend, Frontend
 from ovnloom.plugins.loadbalancer.model import MAX_RANGES, Service
-from ovnloom.sdk import AddressLease, Contribution, Row, RowKey, SetElement, Value, View, net, reserve_priority, shown
+from ovnloom.sdk import AddressLease, ClusterConfig, Contribution, Row, RowKey, SetElement, Value, View, net, reserve_priority, shown
+from ovnloom.sdk.translated import Guard, external_ports
 
 REPLIES_TO_SUBNET = reserve_priority("Logical_Router_Policy", 29417, "replies of a load balancer to hosts in its external Subnet")
 REPLIES = reserve_priority("Logical_Router_Policy", 29416, "replies of a load balancer to other external hosts")
@@ -57,6 +59,18 @@ def reply_policies(service: Service, frontend: Frontend) -> Iterator[Contributio
         if gateway := _gateway(frontend, family):
             to_gateway: dict[str, Value] = {"priority": REPLIES, "match": replies, "action": "reroute", "nexthops": frozenset([gateway])}
             yield Row("Logical_Router_Policy", to_gateway, policies)
+
+
+def against_leaks(frontend: Frontend, view: View, cluster: ClusterConfig) -> Iterator[Contribution]:
+    """For backends that go. One that only stops being ready keeps its TCP connections, so it does not count which balancer has it."""
+    guard = Guard("loadbalancer", frontend.lease.subnet, external_ports(frontend.vpc, view, cluster))
+    targets = defaultdict[tuple[str, int], list[str]](list)
+    for backend in sorted(frontend.backends):
+        targets[backend.protocol, backend.port].append(backend.address)
+    udp_fronts = sorted(vip for key, vips in frontend.balancers.items() if key.key.endswith(":udp") for vip in vips)
+    for (protocol, port), addresses in targets.items():
+        front = " ".join(udp_fronts) if protocol == "udp" else frontend.lease.text
+        yield from guard.after(front, addresses, protocol, port)
 
 
 def source_range_acls(service: Service, lease: AddressLease, view: View) -> Iterator[Row]:

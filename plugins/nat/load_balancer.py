@@ -63,11 +63,18 @@ def contributions(balancer: Balancer, translation: Translation, view: View) -> I
                 yield MapEntries(key, "options", rows.FLUSH)
 
 
+def current_sockets(translation: Translation, view: View) -> Iterator[tuple[str, str, str, int]]:
+    """Where its load balancers lead now: the external socket and the protocol, with the address and port of a backend."""
+    for balancer in balancers_of(translation):
+        for protocol, key in balancer.rows.items():
+            for front, listed in view.map_entries(key, "vips").items():
+                for address, _, port in (socket.rpartition(":") for socket in listed.split(",") if socket):
+                    yield front, protocol, address.strip("[]"), int(port)
+
+
 def current_backends(translation: Translation, view: View) -> Sequence[str]:
     """The addresses that its load balancers lead to now."""
-    keys = (key for balancer in balancers_of(translation) for key in balancer.rows.values())
-    sockets = (socket for key in keys for listed in view.map_entries(key, "vips").values() for socket in listed.split(",") if socket)
-    return sorted({socket.rpartition(":")[0].strip("[]") for socket in sockets})
+    return sorted({address for _, _, address, _ in current_sockets(translation, view)})
 
 
 def backends(balancer: Balancer, vpc: str, view: View, cluster: ClusterConfig) -> dict[int, str]:

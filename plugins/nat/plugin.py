@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import replace
 
-from ovnloom.plugins.nat import eips, explain, load_balancer, node_gateways, pods, policies, rows, statuses
+from ovnloom.plugins.nat import eips, explain, leaks, load_balancer, node_gateways, pods, policies, rows, statuses
 from ovnloom.plugins.nat.decision import Conflict, Translation, decide, is_switched_off, rules_of
 from ovnloom.plugins.nat.limits import limits_of, overriding_fips
 from ovnloom.plugins.nat.model import OVN_EIPS, OvnEip
@@ -92,6 +92,7 @@ class NatPlugin(Plugin):
                 yield from node_gateways.contributions(obj, view, self.cluster)
             case Vpc():
                 yield from eips.router_eips(obj, view, self.cluster)
+                yield from leaks.of_vpc(obj.metadata.name, view, self.cluster)
             case Pod():
                 yield from pods.contributions(obj, view, self.cluster)
             case Rule() if not obj.metadata.deletion_timestamp:
@@ -162,6 +163,7 @@ class NatPlugin(Plugin):
             limits_of(translation, view, self.cluster)  # so that the status is computed again when what this reads changes
             yield from self._translating(translation, view)
             yield from policies.contributions(translation, view, self.cluster)
+            yield from leaks.of_rule(translation, view, self.cluster)
 
     def _translating(self, translation: Translation, view: View) -> Iterator[Contribution]:
         balancers = load_balancer.balancers_of(translation)

@@ -78,6 +78,12 @@ class Routing(NamedTuple):
         return any(route.is_way_out and route.block.version == family for route in (*self.outward, *self.inward))
 
     @property
+    def leads_here(self) -> bool:
+        """Whether any route or policy has its next hop in the rule's external Subnet."""
+        texts = (text.strip() for policy in self.policies for text in policy.next_hop_ip.split(","))
+        return bool(self.here) or any(net.is_address(text) and _within(net.address(text), self.blocks) for text in texts)
+
+    @property
     def private_networks(self) -> list[net.Network]:
         """What is behind the rule's external Subnet, if the Vpc routes only some networks through it. Otherwise empty."""
         return [] if any(route.is_way_out for route in self.here) else destinations(self.here)

@@ -7,6 +7,8 @@ import socket
 from collections.abc import AsyncIterator
 from contextlib import AsyncExitStack, suppress
 from functools import partial
+from ipaddress import ip_address
+from itertools import product
 from typing import Any
 
 import pytest
@@ -15,9 +17,10 @@ from ovnloom.agent import netns, stale_connections
 from ovnloom.core.kube.merged_kinds import as_struct
 from ovnloom.plugins.loadbalancer.plugin import LoadBalancerPlugin
 from ovnloom.plugins.nat.plugin import NatPlugin
-from ovnloom.plugins.nat.rules import OVN_DNAT_RULES, OVN_FIPS
+from ovnloom.plugins.nat.rules import OVN_DNAT_RULES, OVN_FIPS, ROUTER_LB_RULES
 from ovnloom.plugins.underlay.plugin import UnderlayPlugin
 from ovnloom.plugins.vip.plugin import VipPlugin
+from ovnloom.sdk import IPS
 from ovnloom.sdk.names import IP_ADDRESS, LOGICAL_SWITCH
 from ovnloom.sdk.testing import pod
 from tests.agent.conftest import Bed, a_node, bed
@@ -31,6 +34,7 @@ pytestmark = [pytest.mark.node, pytest.mark.ovn]
 NETWORKS = {"external": 204, "public": 205}
 FAR = ("198.51.100.7", "2001:db8:100::7")
 ALL_PROTOCOLS = 3  # ETH_P_ALL
+SOURCE = {0x0800: slice(12, 16), 0x86DD: slice(8, 24)}  # in a packet, by its EtherType
 
 
 def outside(subnet: str, host: int) -> tuple[str, str]:
@@ -50,6 +54,8 @@ class Site:
     def __init__(self, live: LiveCluster, stack: AsyncExitStack) -> None:
         self.live, self.stack = live, stack
         self.heard: list[str] = []  # who got a datagram
+        self.servers: dict[str, socket.socket] = {}
+        self.senders: dict[str, set[Any]] = {}  # that each server has heard from
 
     async def socket(self, name: str, family: int, kind: int = socket.SOCK_DGRAM, protocol: int = 0) -> socket.socket:
         make = partial(socket.socket, family, kind | socket.SOCK_NONBLOCK, protocol)
@@ -68,10 +74,12 @@ class Site:
         def answer() -> None:
             _, sender = server.recvfrom(1 << 16)
             self.heard.append(name)
+            self.senders[name].add(sender)
             server.sendto(f"{name} {sender[0].removeprefix('::ffff:')}".encode(), sender)
 
         server, loop = await self.socket(name, socket.AF_INET6), asyncio.get_running_loop()
         server.bind(("::", PORT))
+        self.servers[name], self.senders[name] = server, set()
         loop.add_reader(server, answer)
         self.stack.callback(loop.remove_reader, server)
 
@@ -85,12 +93,12 @@ class Site:
         return [await answer_to(await self.flow(name, target, port)) for target in targets]
 
     async def sources(self, device: str) -> set[str]:
-        """From now on, the IPv4 sources of what arrives at *device* of the router."""
+        """From now on, the sources of what arrives at *device* of the router."""
 
         def note() -> None:
             packet, (_, kind, direction, *_) = capture.recvfrom(1 << 16)
-            if kind == 0x0800 and direction != socket.PACKET_OUTGOING:
-                seen.add(socket.inet_ntoa(packet[12:16]))
+            if kind in SOURCE and direction != socket.PACKET_OUTGOING:
+                seen.add(str(ip_address(packet[SOURCE[kind]])))
 
         capture, seen, loop = await self.socket("router", socket.AF_PACKET), set[str](), asyncio.get_running_loop()
         capture.bind((device, ALL_PROTOCOLS))
@@ -204,7 +212,58 @@ async def test_replies_leave_where_the_request_came_in(site: Site) -> None:
     site.heard.clear()
     assert not any(await asyncio.gather(*(answer_to(flow, 2) for flow in (*incoming, to_port)))) and not site.heard
     for name, number in NETWORKS.items():
-        assert {source.rpartition(".")[0] for source in on_wire[name]} - {"198.51.100"} == {f"10.5.{number}"}
+        assert {source.rpartition(".")[0] for source in on_wire[name]} - {"198.51.100", ""} == {f"10.5.{number}"}
+
+
+def balancer(name: str, to: tuple[str, ...]) -> dict[str, Any]:
+    ports = [{"name": protocol.lower(), "protocol": protocol, "port": 53, "targetPort": PORT} for protocol in ("UDP", "TCP")]
+    return manifest("RouterLBRule", name, vpc="blue", ovnEip=name, endpoints=list(to), ports=ports)
+
+
+async def test_no_inner_address_leaves_when_a_rule_goes(site: Site) -> None:
+    live, loop, inner = site.live, asyncio.get_running_loop(), ("10.66.0.5", "fd00:66::5")
+    balanced, port, fip = outside("external", 150), outside("external", 151), outside("external", 152)
+    routes = [{"cidr": cidr, "nextHopIP": hop} for cidr, hop in zip(("0.0.0.0/0", "::/0"), outside("public", 254), strict=True)]
+    await live.apply(
+        manifest("Vpc", "blue", enableExternal=True, extraExternalSubnets=["public"], staticRoutes=routes),
+        manifest("Subnet", "inside", vpc="blue", cidrBlock="10.66.0.0/24,fd00:66::/64"),
+    )
+    await site.start("inside", 66, web=5, dns=6, whole=7)
+    await live.apply(
+        *(address("balanced", "external", 150), address("port", "external", 151), address("fip", "external", 152)),
+        *(balancer("balanced", inner), forward("port", "dns.d", 53), manifest("OvnFip", "fip", ovnEip="fip", ipName="whole.d")),
+    )
+    assert not live.ovn.world.failures
+    on_wire = {name: await site.sources(name) for name in NETWORKS}
+    assert await site.ask("far", (*balanced, *port), 53) == seen("web", FAR) + seen("dns", FAR)
+    assert await site.ask("far", fip) == seen("whole", FAR)
+    listener, streams = await site.socket("web", socket.AF_INET6, socket.SOCK_STREAM), list[socket.socket]()
+    listener.bind(("::", PORT))
+    listener.listen()
+    for name, (family, target) in product(("far", "router"), zip((socket.AF_INET, socket.AF_INET6), balanced, strict=True)):
+        await asyncio.wait_for(loop.sock_connect(await site.socket(name, family, socket.SOCK_STREAM), (target, 53)), 10)
+        streams.append(site.stack.enter_context((await loop.sock_accept(listener))[0]))
+    for kind, name in ((ROUTER_LB_RULES, "balanced"), (OVN_DNAT_RULES, "port"), (OVN_FIPS, "fip")):
+        await live.ovn.delete(kind, name)
+    await live.apply()
+    for stream in streams:
+        stream.send(b"late")
+    for name in ("web", "dns", "whole"):
+        for sender in site.senders[name]:
+            site.servers[name].sendto(b"late", sender)
+    await live.apply(address("shared", "public", 153), manifest("OvnSnatRule", "shared", ovnEip="shared", ipName="web.d"))
+    live.ovn.world.elapse(10)
+    await live.apply()
+    for stream in streams[2:]:  # hosts in the Subnet are reached by the port that has no SNAT
+        stream.send(b"later")
+    await asyncio.sleep(1)
+    assert not [source for sources in on_wire.values() for source in sources if source.startswith(("10.66.", "fd00:66:"))]
+
+    inner = ("10.66.0.7", "fd00:66::7")
+    router = live.spaces["router"].rpartition("/")[2]
+    for one, hop in zip(inner, live.ovn.world.get(IPS, "blue-public").addresses, strict=True):
+        sh("ip", "-n", router, "route", "add", one, "via", hop)
+    assert await site.ask("far", inner) == seen("whole", FAR), "routed without NAT"
 
 
 async def test_pods_of_the_default_vpc_answer_hosts_nodes_and_pods(site: Site) -> None:

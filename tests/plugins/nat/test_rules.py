@@ -101,7 +101,7 @@ def test_a_change_replaces_the_rule_in_one_step(cluster: FakeCluster) -> None:
     cluster.apply(fip(), dnat(ovnEip="e2"))
     before = len(cluster.units)
     cluster.apply(fip(ipName="b.shop"), dnat(ovnEip="e2", externalPort="81"))
-    assert len(cluster.units) == before + 2
+    assert sum(unit.key.resource != "tombstones" for unit in cluster.units[before:]) == 2
     assert translated(cluster) == {("dnat_and_snat", E1, B)} and balanced(cluster) == {"d": {f"{E2}:81": f"{A}:8080"}}
 
 

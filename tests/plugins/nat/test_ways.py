@@ -175,3 +175,18 @@ def test_nodes_translate_for_the_default_vpc_only(cluster: FakeCluster) -> None:
     [only] = [value for value in cluster.node_state(NatAgent) if isinstance(value, NftRule)]
     assert only.chain == "output", "what a node forwards must not get its access to Pods"
     assert only.text.endswith(f"ip daddr {E1} dnat ip to 10.16.0.2")
+
+
+def test_a_former_target_is_kept_off_the_wire_for_a_while(cluster: FakeCluster) -> None:
+    def dropped() -> list[str]:
+        sets = (row for name, row in cluster.rows("Address_Set").items() if name.startswith("untranslated."))
+        return [address for row in sets for address in row["addresses"]]
+
+    cluster.apply(manifest("Vpc", "blue", extraExternalSubnets=[]), rule(selector=[], endpoints=[A]))
+    cluster.apply(rule(selector=[], endpoints=[A, B]))
+    assert not dropped()
+    cluster.apply(rule(selector=[], endpoints=[B]))
+    assert dropped() == [A, A]
+    cluster.elapse(10)
+    assert dropped() == [A], "TCP goes on repeating"
+    assert not any(name.startswith("untranslated.") for name in cluster.restarted().rows("Address_Set"))

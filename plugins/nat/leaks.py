@@ -1,0 +1,55 @@
+"""Rows that keep the inner addresses of a rule's connections off the wire when the rule is changed or deleted."""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from collections.abc import Iterator
+
+from ovnloom.plugins.nat import load_balancer
+from ovnloom.plugins.nat.decision import Translation
+from ovnloom.plugins.nat.routing import routing_of
+from ovnloom.plugins.nat.rules import OvnDnatRule, OvnFip
+from ovnloom.sdk import ClusterConfig, Contribution, SetElement, View
+from ovnloom.sdk.translated import ExternalPort, Guard, external_ports
+
+EVERYBODY = {4: ("0.0.0.0/1", "128.0.0.0/1"), 6: ("::/1", "8000::/1")}
+
+
+def of_vpc(vpc: str, view: View, cluster: ClusterConfig) -> Iterator[Contribution]:
+    """The sets of sources that are not routed without NAT: all, where no route leads. OvnSnatRules add theirs."""
+    for port in external_ports(vpc, view, cluster):
+        if subnet := view.applied_subnet(port.subnet):
+            is_way_out = routing_of(vpc, subnet, None, view, cluster).leads_here
+            for family in (block.version for block in subnet.blocks):
+                yield (members := port.not_routed(family))
+                yield from (SetElement(members.key, "addresses", block) for block in EVERYBODY[family] if not is_way_out)
+
+
+def of_rule(translation: Translation, view: View, cluster: ClusterConfig) -> Iterator[Contribution]:
+    rule, subnet = translation.rule, translation.external.lease.subnet
+    guard = Guard("nat", subnet, external_ports(translation.vpc, view, cluster))
+    if load_balancer.balancers_of(translation):
+        targets = defaultdict[tuple[str, str, int], list[str]](list)
+        for front, protocol, address, number in load_balancer.current_sockets(translation, view):
+            targets[front, protocol, number].append(address)
+        for (front, protocol, number), addresses in targets.items():
+            yield from guard.after(front, addresses, protocol, number)
+        return
+    for external_ip, internal_ip in translation.pairs:
+        family = 6 if ":" in internal_ip else 4
+        if isinstance(rule, OvnDnatRule):
+            yield from guard.after(
+                f"{external_ip}:{int(rule.spec.external_port)}", [internal_ip], rule.protocol, int(rule.spec.internal_port)
+            )
+        elif isinstance(rule, OvnFip):
+            ports = [port for port in guard.ports if port.subnet == subnet or _has_default_route(port, family, translation, view, cluster)]
+            yield from guard._replace(ports=ports).after(external_ip, [internal_ip])
+            yield from guard.always(internal_ip)
+        else:
+            yield from (SetElement(port.not_routed(family).key, "addresses", internal_ip) for port in guard.ports if port.subnet == subnet)
+
+
+def _has_default_route(port: ExternalPort, family: int, translation: Translation, view: View, cluster: ClusterConfig) -> bool:
+    """At other ports the Pod of an OvnFip may have connections that are routed without NAT."""
+    subnet = view.applied_subnet(port.subnet)
+    return subnet is not None and routing_of(translation.vpc, subnet, translation.target.subnet, view, cluster).has_default_route(family)
