@@ -7,6 +7,7 @@ from typing import NamedTuple
 
 from ovnloom.plugins.loadbalancer.model import SERVICES, Service
 from ovnloom.sdk import IPS, AddressLease, Invalid, RowKey, Subnet, View, net, older_first
+from ovnloom.sdk.forwarded import Forwarded
 from ovnloom.sdk.names import LOGICAL_ROUTER
 
 PROTOCOLS = ("tcp", "udp", "sctp")
@@ -36,6 +37,9 @@ class Frontend(NamedTuple):
     @property
     def backends(self) -> set[Backend]:
         return _backends(self.balancers)
+
+    def forwarded(self, service: Service) -> Forwarded:
+        return Forwarded(f"Service {service.namespaced_name}", self.vpc, self.lease.subnet, self.backends)
 
     def backend_subnets(self, view: View) -> Iterable[Subnet]:
         addresses = sorted({backend.address for backend in self.backends})

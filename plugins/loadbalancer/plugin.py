@@ -29,6 +29,7 @@ from ovnloom.sdk import (
     ip_object,
     key_of,
 )
+from ovnloom.sdk.forwarded import SUBNETS_BY_BALANCING, notes, rivals, unserved_pods
 from ovnloom.sdk.names import ASSIGNED_IPS, EXTERNAL_SUBNET, LOAD_BALANCER_CLASS, LOAD_BALANCER_IPS
 from ovnloom.sdk.replies import return_paths
 
@@ -41,7 +42,7 @@ class LoadBalancerPlugin(Plugin):
 
     @hookimpl
     def resource_kinds(self) -> Iterable[Kind[Object]]:
-        return [VPCS, SUBNETS, IPS, SERVICES, METALLB_POOLS]
+        return [VPCS, SUBNETS_BY_BALANCING, IPS, SERVICES, METALLB_POOLS]
 
     @hookimpl
     def address_request(self, obj: Object, view: View) -> Sequence[AddressRequest] | None:
@@ -129,16 +130,19 @@ class LoadBalancerPlugin(Plugin):
             return
         yield from rows.attach_balancers(frontend)
         yield from rows.reply_policies(service, frontend)
+        yield from notes(frontend.forwarded(service), view, self.cluster)
         yield from rows.against_leaks(frontend, view, self.cluster)
         yield from return_paths(frontend.backend_subnets(view), view, self.cluster)
-        for message in self._limitations(service, frontend):
+        for message in self._limitations(service, frontend, view):
             view.warn(message, "ServedInPart")
 
-    def _limitations(self, service: Service, frontend: Frontend) -> Iterator[str]:
+    def _limitations(self, service: Service, frontend: Frontend, view: View) -> Iterator[str]:
         """Warnings about parts of the ``spec`` that do not work as the author may expect."""
         subnet = frontend.subnet
         for family in set(service.families) - {block.version for block in subnet.blocks}:
             yield f"spec.ipFamilies: Subnet {subnet.metadata.name} has no IPv{family} addresses, so the load balancer has none either"
+        yield from (f"spec.ports: {rival}" for rival in rivals(frontend.forwarded(service), view, self.cluster))
+        yield from unserved_pods(frontend.vpc, view, self.cluster)
 
     def _ingress(self, service: Service, view: View) -> list[Ingress]:
         """The value of ``status.loadBalancer.ingress``: the addresses that a router serves. Those of other implementations stay."""
@@ -181,4 +185,4 @@ class LoadBalancerPlugin(Plugin):
                     yield f"not ready, but still finishing their external connections: {backends}"
         if ranges := service.source_ranges:
             yield f"from outside Vpc {frontend.vpc}, only these sources are admitted: {', '.join(ranges)}"
-        yield from self._limitations(service, frontend)
+        yield from self._limitations(service, frontend, view)

@@ -4,16 +4,27 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
+from ovnloom.plugins.nat import load_balancer
 from ovnloom.plugins.nat.decision import Translation, with_same_target
 from ovnloom.plugins.nat.placement import placement_of
 from ovnloom.plugins.nat.policies import ways_of
 from ovnloom.plugins.nat.rules import OVN_DNAT_RULES, OVN_FIPS, OvnDnatRule, OvnFip, OvnSnatRule, RouterLBRule, kind_and_name
 from ovnloom.sdk import NODES, PODS, SUBNETS, ClusterConfig, View
+from ovnloom.sdk.forwarded import Forwarded, Rival, rivals, unserved_pods
 from ovnloom.sdk.names import POD_MTU, USERSPACE_DATAPATH
 
 
 def limits_of(translation: Translation, view: View, cluster: ClusterConfig) -> list[str]:
     return list(dict.fromkeys(_limits(translation, view, cluster)))
+
+
+def forwarded_ports(translation: Translation, view: View) -> Forwarded:
+    """Without sockets for a rule that translates whole addresses."""
+    rule = translation.rule
+    sockets = [(protocol, address, port) for _, protocol, address, port in load_balancer.current_sockets(translation, view)]
+    if isinstance(rule, OvnDnatRule) and not translation.target.switch_rules:
+        sockets = [(rule.protocol, internal_ip, int(rule.spec.internal_port)) for _, internal_ip in translation.pairs]
+    return Forwarded(kind_and_name(rule), translation.vpc, translation.external.lease.subnet, sockets)
 
 
 def overriding_fips(translation: Translation, view: View, cluster: ClusterConfig) -> dict[str, Translation]:
@@ -33,16 +44,30 @@ def _limits(translation: Translation, view: View, cluster: ClusterConfig) -> Ite
     if isinstance(rule, OvnSnatRule):
         for address, fip in overriding_fips(translation, view, cluster).items():
             yield f"{address} leaves with the address of {kind_and_name(fip.rule)} instead"
-    for other in with_same_target(translation, OVN_DNAT_RULES, view, cluster) if isinstance(rule, OvnFip) else ():
-        if isinstance(other.rule, OvnDnatRule) and (there := other.external.lease.subnet) != translation.external.lease.subnet:
-            port, cause = f"{other.rule.spec.internal_port}/{other.rule.protocol}", kind_and_name(other.rule)
-            yield f"replies from port {port} leave through Subnet {there}, because of {cause}; forward to another port there"
+    yield from _shared_ports(translation, view, cluster)
+    by_own_router = isinstance(rule, OvnFip) and not target.switch_rules and translation.vpc != cluster.router
+    if not isinstance(rule, OvnSnatRule) and not by_own_router:
+        yield from unserved_pods(translation.vpc, view, cluster)
     if isinstance(rule, OvnFip) and target.switch_rules:
         yield "the target is the Vip of a SwitchLBRule, so only its ports are forwarded, and ping gets no reply"
     if (isinstance(rule, RouterLBRule) or target.switch_rules) and translation.vpc == cluster.router:
         yield "nodes get no reply at this address; a Service of the type LoadBalancer serves them, too"
     if isinstance(rule, OvnFip) or (isinstance(rule, OvnDnatRule) and rule.protocol == "udp"):
         yield from _lost_datagrams(translation, view, cluster)
+
+
+def _shared_ports(translation: Translation, view: View, cluster: ClusterConfig) -> Iterator[str]:
+    """A forwarded port wins against an OvnFip. Between two OvnDnatRules ``ways_of`` decides, and says so."""
+    rule, forwarded, is_balanced = translation.rule, forwarded_ports(translation, view), bool(load_balancer.balancers_of(translation))
+    if is_balanced or not isinstance(rule, OvnFip):
+        yield from (str(rival) for rival in rivals(forwarded, view, cluster) if is_balanced or not rival.by.startswith("OvnDnatRule "))
+        return
+    winners = rivals(forwarded._replace(sockets=[("", internal_ip, 0) for _, internal_ip in translation.pairs]), view, cluster)
+    for other in with_same_target(translation, OVN_DNAT_RULES, view, cluster):  # the target may be no Pod
+        if isinstance(other.rule, OvnDnatRule) and (there := other.external.lease.subnet) != forwarded.subnet:
+            winners.append(Rival(kind_and_name(other.rule), there, f"{int(other.rule.spec.internal_port)}/{other.rule.protocol}"))
+    for winner in winners:
+        yield f"replies from port {winner.port} leave through Subnet {winner.subnet}, because of {winner.by}; forward to another port there"
 
 
 def _lost_datagrams(translation: Translation, view: View, cluster: ClusterConfig) -> Iterator[str]:

@@ -7,7 +7,7 @@ from dataclasses import replace
 
 from ovnloom.plugins.nat import eips, explain, leaks, load_balancer, node_gateways, pods, policies, rows, statuses
 from ovnloom.plugins.nat.decision import Conflict, Translation, decide, is_switched_off, rules_of
-from ovnloom.plugins.nat.limits import limits_of, overriding_fips
+from ovnloom.plugins.nat.limits import forwarded_ports, limits_of, overriding_fips
 from ovnloom.plugins.nat.model import OVN_EIPS, OvnEip
 from ovnloom.plugins.nat.placement import BALANCED_SERVICES, CONFIG_MAPS, GATEWAY_CONFIG, placement_of
 from ovnloom.plugins.nat.pods import EIP, SNAT
@@ -29,7 +29,6 @@ from ovnloom.sdk import (
     IPS,
     NODES,
     PODS,
-    SUBNETS,
     AddressRequest,
     Annotations,
     Arrival,
@@ -52,6 +51,7 @@ from ovnloom.sdk import (
     key_of,
     with_recorded_addresses,
 )
+from ovnloom.sdk.forwarded import SUBNETS_BY_BALANCING, notes
 from ovnloom.sdk.names import ANNOTATION, APPLIED_SPEC
 from ovnloom.sdk.uplinks import VLANS
 
@@ -69,7 +69,20 @@ class NatPlugin(Plugin):
             CONFIG_MAPS, namespace=self.cluster.namespace, render_if=lambda config_map: config_map.metadata.name == GATEWAY_CONFIG
         )
         only_read = [replace(kind, render_if=lambda _: False) for kind in (BALANCED_SERVICES, *GATEWAYS)]
-        return [ROUTING_VPCS, SUBNETS, OVN_EIPS, *RULES, config_maps, VLANS, VIPS, SWITCH_LB_RULES, NODES, PODS, IPS, *only_read]
+        return [
+            ROUTING_VPCS,
+            SUBNETS_BY_BALANCING,
+            OVN_EIPS,
+            *RULES,
+            config_maps,
+            VLANS,
+            VIPS,
+            SWITCH_LB_RULES,
+            NODES,
+            PODS,
+            IPS,
+            *only_read,
+        ]
 
     @hookimpl
     def validate(self, obj: Object, view: View) -> Iterable[str]:
@@ -163,6 +176,7 @@ class NatPlugin(Plugin):
             limits_of(translation, view, self.cluster)  # so that the status is computed again when what this reads changes
             yield from self._translating(translation, view)
             yield from policies.contributions(translation, view, self.cluster)
+            yield from notes(forwarded_ports(translation, view), view, self.cluster)
             yield from leaks.of_rule(translation, view, self.cluster)
 
     def _translating(self, translation: Translation, view: View) -> Iterator[Contribution]:

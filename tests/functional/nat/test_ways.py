@@ -17,6 +17,7 @@ from ovnloom.agent import netns, stale_connections
 from ovnloom.core.kube.merged_kinds import as_struct
 from ovnloom.plugins.loadbalancer.plugin import LoadBalancerPlugin
 from ovnloom.plugins.nat.plugin import NatPlugin
+from ovnloom.plugins.nat.pods import SNAT
 from ovnloom.plugins.nat.rules import OVN_DNAT_RULES, OVN_FIPS, ROUTER_LB_RULES
 from ovnloom.plugins.underlay.plugin import UnderlayPlugin
 from ovnloom.plugins.vip.plugin import VipPlugin
@@ -307,3 +308,32 @@ async def tell_node(live: LiveCluster) -> None:
         for rule in live.ovn.world.caches[kind.resource].all():
             cache.upsert(as_struct(rule, cache.kind.struct))
     await live.bed.settled()
+
+
+async def test_vpcs_reach_each_other_by_their_external_addresses(site: Site) -> None:
+    live, note = site.live, {LOGICAL_SWITCH: "plain", SNAT: outside("external", 160)[0]}
+    routes = [{"cidr": cidr, "nextHopIP": hop} for cidr, hop in zip(("0.0.0.0/0", "::/0"), outside("external", 254), strict=True)]
+    await live.apply(
+        manifest("Vpc", "ovn-cluster", enableExternal=True),
+        manifest("Vpc", "blue", enableExternal=True, extraExternalSubnets=["public"], staticRoutes=routes),
+        manifest("Subnet", "plain", cidrBlock="10.65.0.0/24,fd00:65::/64"),
+        manifest("Subnet", "inside", vpc="blue", cidrBlock="10.66.0.0/24,fd00:66::/64"),
+    )
+    await site.start("inside", 66, web=5, dns=6, other=7)
+    await live.apply(
+        *(address("fip", "external", 150), address("balanced", "external", 151), address("port", "public", 152)),
+        *(manifest("OvnFip", "fip", ovnEip="fip", ipName="web.d"), balancer("balanced", ("10.66.0.7", "fd00:66::7"))),
+        *(forward("port", "dns.d", 53), address("shared", "external", 160)),
+    )
+    admitted = {"ovnloom.io/namespaces": "d"}
+    await live.apply(
+        *(
+            manifest(kind, name) | {"metadata": {"name": name, "annotations": admitted}}
+            for kind, name in (("Subnet", "external"), ("OvnEip", "shared"))
+        ),
+        pod("client", "d", "node1", annotations=note),
+    )
+    assert not live.ovn.world.failures
+    shared = outside("external", 160)
+    assert await site.ask("client", outside("external", 150)) == seen("web", shared)
+    assert await site.ask("client", (*outside("external", 151), *outside("public", 152)), 53) == seen("other", shared) + seen("dns", shared)

@@ -175,3 +175,18 @@ def test_ordinary_services_and_pods_cost_what_they_did() -> None:
     plain = connected()
     without = plain.restarted(*(plugin for plugin in plain.plugins.plugins if plugin.name != "loadbalancer"))
     assert cost(connected(*(balanced(f"lb{number}", clusterIP=f"10.96.1.{number}") for number in range(10)))) == cost(without)
+
+
+def test_clients_without_a_reply_are_named() -> None:
+    second = [
+        manifest("Vlan", "public", id=205, provider="net1"),
+        manifest("Subnet", "public", cidrBlock="10.5.205.0/24", gateway="10.5.205.254", vlan="public"),
+    ]
+    cluster = connected(*second, manifest("Vpc", "blue", extraExternalSubnets=["public"]), balanced(namespace="blue"))
+    cluster.apply(
+        manifest("OvnEip", "e", externalSubnet="public"),
+        manifest("OvnDnatRule", "d", ovnEip="e", ipName="web.blue", externalPort="80", internalPort="8080"),
+    )
+    assert "OvnDnatRule d leads to port 8080/tcp of the same Pod from Subnet public" in told(cluster)
+    cluster.apply(manifest("Subnet", "inside", enableLb=False))
+    assert "Pods in Subnet inside may get no reply" in told(cluster)

@@ -190,3 +190,19 @@ def test_a_former_target_is_kept_off_the_wire_for_a_while(cluster: FakeCluster) 
     cluster.elapse(10)
     assert dropped() == [A], "TCP goes on repeating"
     assert not any(name.startswith("untranslated.") for name in cluster.restarted().rows("Address_Set"))
+
+
+def test_a_port_that_is_forwarded_from_two_subnets_is_named_by_both(cluster: FakeCluster) -> None:
+    cluster.apply(rule(selector=[], endpoints=[A]), dnat(ovnEip="public"), eip("e2", externalSubnet="public"), fip(ovnEip="e2"))
+    assert "RouterLBRule web leads to port 8080/tcp of the same Pod from Subnet external" in note(cluster, "d")
+    assert "OvnDnatRule d leads to port 8080/tcp of the same Pod from Subnet public" in note(cluster, "web")
+    assert "replies from port 8080/tcp leave through Subnet external, because of RouterLBRule web" in note(cluster, "f")
+    cluster.apply(rule(selector=[], endpoints=[B]))
+    assert not any(note(cluster, name) for name in ("d", "web", "f")) and not cluster.failures
+
+
+def test_subnets_without_load_balancers_are_named(cluster: FakeCluster) -> None:
+    cluster.apply(dnat(), manifest("Subnet", "blue-1", enableLb=False))
+    assert "Pods in Subnet blue-1 may get no reply" in note(cluster, "d")
+    cluster.apply(manifest("Subnet", "blue-1", enableLb=True))
+    assert not note(cluster, "d")
