@@ -127,7 +127,7 @@ class FakeCluster(DryRun):
         self.repairs: list[Repair] = []
         self.fails: Callable[[Write], bool] = lambda write: False  # whether the API server has no answer to a write
         self._timers: list[tuple[float, Key]] = []
-        self._stepping = False
+        self._stepping = self.engine.orphan_cleanup.keeps_tombstones = False
         self.database.replica.listen(self._row_changed)
         self.engine.mark_all()
 

@@ -61,6 +61,7 @@ class DryRun:
         self.database = database or Database()
         plugins.check_tables(self.database.replica.schema)
         self.engine = Engine(self.plugins, self.caches, Ipam(Random(1)), order=kinds)
+        self.engine.orphan_cleanup.keeps_tombstones = True
         self.absent: set[str] = set()  # kinds that the cluster does not have
         self.failures: list[Failure] = []
         self.writes: list[Write] = []

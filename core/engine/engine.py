@@ -21,6 +21,7 @@ from ovnloom.core.engine.pending_rows import PendingRows
 from ovnloom.core.engine.render import Rendering
 from ovnloom.core.engine.restart import Restart
 from ovnloom.core.engine.statuses import Statuses
+from ovnloom.core.engine.tombstones import RESOURCE as TOMBSTONES
 from ovnloom.core.ipam.ports import PORT_TABLE, ROUTER_PORT_TABLE
 from ovnloom.core.kube.kinds import NAMESPACES
 from ovnloom.core.kube.resource import Key, Kind, Object
@@ -167,4 +168,4 @@ class Engine:
 
     def _owner_tag(self, key: Key, plugin: str) -> str:
         obj = self.rendering.object(key)
-        return owner_tag(plugin, obj.metadata.uid if obj else "")
+        return owner_tag(plugin, obj.metadata.uid if obj else TOMBSTONES if key.resource == TOMBSTONES else "")

@@ -17,6 +17,7 @@ from ovnloom.core.desired.diff import OrphanedRow, orphans, untagged_orphans
 from ovnloom.core.engine.batch import Failure
 from ovnloom.core.engine.failures import owner_tag
 from ovnloom.core.engine.selector_sets import SELECTOR_SETS_PLUGIN
+from ovnloom.core.engine.tombstones import RESOURCE as TOMBSTONES
 from ovnloom.core.kube.kinds import IPS
 from ovnloom.core.kube.resource import Object
 from ovnloom.core.names import OWNER_UID, VENDOR
@@ -45,6 +46,7 @@ class OrphanCleanup:
         self.awaiting_approval: dict[RowKey, str] = {}
         self.not_installed: collections.Counter[str] = collections.Counter()
         self._approved = ""
+        self.keeps_tombstones = False  # in a dry run: the controller that has written their rows deletes them in time
 
     @property
     def digest(self) -> str:
@@ -76,6 +78,7 @@ class OrphanCleanup:
         ours = self._plugins.installed | {SELECTOR_SETS_PLUGIN}
         not_installed = {tag for tag in tags if tag.partition("/")[0] not in ours}
         keep = {tag for tag in tags if tag in incomplete and tag.partition("/")[0] in self._plugins.enabled | {SELECTOR_SETS_PLUGIN}}
+        keep |= {tag for tag in tags if self.keeps_tombstones and tag.partition("/")[2] == TOMBSTONES}
         orphaned_rows = list(orphans(self._store, replica, tags - keep - not_installed))
         if not incomplete and not not_installed:
             orphaned_rows += untagged_orphans(self._store, replica)

@@ -12,7 +12,7 @@ from ovnloom.core.desired.packed import Packed, PackedContributions, Unpacker, p
 from ovnloom.core.desired.values import Tombstone
 from ovnloom.core.kube.resource import Key
 
-RESOURCE = "tombstones"  # in the keys that own their rows; no kind has it
+RESOURCE = "tombstones"  # of the keys that own their rows, and in the place of a uid in their owner tags; no kind has it
 
 
 class Tombstones:

@@ -6,6 +6,8 @@ from typing import Any
 
 import pytest
 
+from ovnloom.core.engine.dry_run import DryRun
+from ovnloom.core.engine.plan import plan_changes
 from ovnloom.core.net import address
 from ovnloom.core.trace.network import LogicalNetwork
 from ovnloom.core.trace.walk import Packet, follow, framed
@@ -189,6 +191,10 @@ def test_a_former_target_is_kept_off_the_wire_for_a_while(cluster: FakeCluster) 
     assert dropped() == [A, A]
     cluster.elapse(10)
     assert dropped() == [A], "TCP goes on repeating"
+    dry_run = DryRun(cluster.plugins, cluster.plugins.kinds, cluster.database)
+    dry_run.follow(cluster)
+    dry_run.engine.mark_all()
+    assert not plan_changes(dry_run).rows, "verify sees no drift"
     assert not any(name.startswith("untranslated.") for name in cluster.restarted().rows("Address_Set"))
 
 
