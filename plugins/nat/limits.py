@@ -8,8 +8,9 @@ from ovnloom.plugins.nat import load_balancer
 from ovnloom.plugins.nat.decision import Translation, with_same_target
 from ovnloom.plugins.nat.placement import placement_of
 from ovnloom.plugins.nat.policies import ways_of
+from ovnloom.plugins.nat.routing import ROUTING_VPCS
 from ovnloom.plugins.nat.rules import OVN_DNAT_RULES, OVN_FIPS, OvnDnatRule, OvnFip, OvnSnatRule, RouterLBRule, kind_and_name
-from ovnloom.sdk import NODES, PODS, SUBNETS, ClusterConfig, View
+from ovnloom.sdk import NODES, PODS, SUBNETS, ClusterConfig, Node, View
 from ovnloom.sdk.forwarded import Forwarded, Rival, rivals, unserved_pods
 from ovnloom.sdk.names import POD_MTU, USERSPACE_DATAPATH
 
@@ -54,6 +55,23 @@ def _limits(translation: Translation, view: View, cluster: ClusterConfig) -> Ite
         yield "nodes get no reply at this address; a Service of the type LoadBalancer serves them, too"
     if isinstance(rule, OvnFip) or (isinstance(rule, OvnDnatRule) and rule.protocol == "udp"):
         yield from _lost_datagrams(translation, view, cluster)
+    # That datapath recirculates a packet at most eight times, which is too few for the NAT of two routers and a load balancer.
+    if (isinstance(rule, OvnDnatRule | RouterLBRule) or target.switch_rules) and _in_userspace(translation, view):
+        others = (vpc for vpc in view.list(ROUTING_VPCS) if vpc.metadata.name != translation.vpc)
+        if any(vpc.spec.enable_external for vpc in others):
+            yield "on the userspace datapath, Pods behind the NAT of another Vpc with the same gateway node may get no reply; use an OvnFip"
+
+
+def _node_of(translation: Translation, view: View) -> Node | None:
+    """The node of the target, if that is a Pod."""
+    lease = translation.target.lease
+    pod = view.get(PODS, lease.owner.name, lease.owner.namespace) if lease and lease.owner.resource == PODS.resource else None
+    return view.get(NODES, pod.spec.node_name) if pod else None
+
+
+def _in_userspace(translation: Translation, view: View) -> bool:
+    nodes = [node] if (node := _node_of(translation, view)) else view.list(NODES)
+    return any(node.metadata.annotations.get(USERSPACE_DATAPATH) == "true" for node in nodes)
 
 
 def _shared_ports(translation: Translation, view: View, cluster: ClusterConfig) -> Iterator[str]:
@@ -72,12 +90,10 @@ def _shared_ports(translation: Translation, view: View, cluster: ClusterConfig) 
 
 def _lost_datagrams(translation: Translation, view: View, cluster: ClusterConfig) -> Iterator[str]:
     """Which UDP datagrams above the MTU do not reach the Pod."""
-    rule, lease, subnet = translation.rule, translation.target.lease, translation.target.subnet
-    pod = view.get(PODS, lease.owner.name, lease.owner.namespace) if lease and lease.owner.resource == PODS.resource else None
-    node = view.get(NODES, pod.spec.node_name) if pod else None
+    rule, subnet, node = translation.rule, translation.target.subnet, _node_of(translation, view)
     if node is None:
         return
-    userspace, usual = node.metadata.annotations.get(USERSPACE_DATAPATH) == "true", node.metadata.annotations.get(POD_MTU, "")
+    userspace, usual = _in_userspace(translation, view), node.metadata.annotations.get(POD_MTU, "")
     ipv4 = any(":" not in external_ip for external_ip, _ in translation.pairs)
     # To change an address without connection tracking, that datapath updates a checksum in every fragment, where most have data.
     if userspace and ipv4 and isinstance(rule, OvnFip) and placement_of(rule, translation, view, cluster).mac:

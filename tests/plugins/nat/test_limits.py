@@ -1,4 +1,4 @@
-"""What the condition of a rule says about UDP above the MTU."""
+"""What the condition of a rule says about UDP above the MTU, and about the userspace datapath."""
 
 from __future__ import annotations
 
@@ -28,3 +28,10 @@ def test_pods_do_not_learn_a_smaller_mtu(cluster: FakeCluster) -> None:
     assert "other Subnets of Vpc blue lose UDP packets above 1300 bytes" in note(cluster, "f") and "UDP" not in note(cluster, "d")
     cluster.apply(IN_USERSPACE)
     assert "may lose UDP packets above 1300 bytes" in note(cluster, "d")
+
+
+def test_two_routers_and_a_load_balancer_are_too_much_for_userspace(cluster: FakeCluster) -> None:
+    cluster.apply(dnat(), IN_USERSPACE)
+    assert "userspace" not in note(cluster, "d")
+    cluster.apply(manifest("Vpc", "green", enableExternal=True))
+    assert "Pods behind the NAT of another Vpc" in note(cluster, "d")
