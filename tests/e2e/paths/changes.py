@@ -10,7 +10,7 @@ from tests.e2e.paths import model
 from tests.e2e.paths.model import Case
 from tests.e2e.paths.network import CLOSED_PORT, FAR_VLAN, Network, Server
 from tests.e2e.paths.site import Site
-from tests.e2e.paths.table import BY_NODE, WayIn
+from tests.e2e.paths.table import BY_NODE, WayIn, WayOut
 
 PATIENCE = 10  # seconds. A flow that a change has missed goes on for ever
 WATCH = 0.5  # seconds in which each flow sends five times
@@ -20,8 +20,9 @@ Pairs = Sequence[tuple[Server, Server]]  # a server, and its twin
 
 
 def add_twins(network: Network) -> Pairs:
-    """For one server of each way in that has rules."""
-    servers = {server.target.way_in: server for server in network.servers if network.way_in(server, server)}
+    """For one server of each way in that has rules. If possible its way out is another VLAN, where replies go wrong first."""
+    ranked = sorted(network.servers, key=lambda server: server.target.way_out == WayOut.SECOND_EXTERNAL)
+    servers = {server.target.way_in: server for server in ranked if network.way_in(server, server)}
     return [(server, network.add_twin(server)) for server in servers.values()]
 
 
@@ -29,8 +30,8 @@ def faults(site: Site, pairs: Pairs) -> Iterator[tuple[Case, str]]:
     """Leaves the rules as it found them."""
     network = site.network
     cases = [case for server, _ in pairs for case in model.cases(site, server) if is_flow(case)]
-    rules = {server.pod.name: network.way_in(server, server) for server, _ in pairs}
-    edited = [(server, twin) for server, twin in pairs if network.way_in(server, server, CLOSED_PORT) != rules[server.pod.name]]
+    rules = {server.name: network.way_in(server, server) for server, _ in pairs}
+    edited = [(server, twin) for server, twin in pairs if network.way_in(server, server, CLOSED_PORT) != rules[server.name]]
     site.probes.listen([site.host(vlan).space for vlan in (network.external.vlan, network.second_external.vlan, FAR_VLAN)])
 
     def replace(new: list[Json]) -> None:
@@ -47,9 +48,9 @@ def faults(site: Site, pairs: Pairs) -> Iterator[tuple[Case, str]]:
     def delete() -> None:
         site.cluster.delete_paths([site.path(rule) for some in rules.values() for rule in some])
 
-    first = {name: name for name in rules}
-    second = first | {server.pod.name: f"{server.pod.name}:{CLOSED_PORT}" for server, _ in edited}
-    third = {server.pod.name: twin.pod.name for server, twin in pairs}
+    first = {server.name: server.pod.name for server, _ in pairs}
+    second = first | {server.name: f"{server.pod.name}:{CLOSED_PORT}" for server, _ in edited}
+    third = {server.name: twin.pod.name for server, twin in pairs}
     for change, before, after in ((edit, first, second), (move, second, third), (delete, third, {})):
         yield from ((case, f"{change.__name__}: {fault}") for case, fault in _under(change, site, cases, before, after))
     inner = tuple(prefix for subnet in network.subnets.values() if not subnet.vlan for prefix in subnet.prefixes.values())
@@ -94,7 +95,7 @@ def _lasting(judge: Callable[[str, Case, Collection[str]], str], site: Site, flo
         site.probes.collect()
         time.sleep(WATCH)
         seen = site.probes.collect()
-        faults = {token: fault for token in faults if (fault := judge(flows[token].server.pod.name, flows[token], seen.get(token, ())))}
+        faults = {token: fault for token in faults if (fault := judge(flows[token].server.name, flows[token], seen.get(token, ())))}
         if not faults:
             break
     return [(flows[token], fault) for token, fault in faults.items()]

@@ -35,6 +35,7 @@ class Peer(StrEnum):
     POD = "Pod on another node"
     PEERED_POD = "Pod of the peered Vpc"
     DEFAULT_POD = "Pod of the default Vpc"
+    TRANSLATED_POD = "Pod of another Vpc behind SNAT"
     OWN_NODE = "its node"
     NODE = "another node"
     HOST = "host on the VLAN"
@@ -68,9 +69,16 @@ class Case(NamedTuple):
         return f"reply lost ({outcome.failure})" if outcome.failure else ""
 
 
+def all_cases(site: Site) -> list[Case]:
+    """Ways in that share a Pod have cases in common."""
+    every = (case for server in site.network.servers for case in cases(site, server))
+    return list({(case.request.client.name, *case.request[1:]): case for case in every}.values())
+
+
 def cases(site: Site, server: Server) -> Iterator[Case]:
     """Each Pod is asked by its way in and at its own address, and opens connections of its own."""
-    ways = {WayIn.ADDRESS: (server.pod.addresses, PORT), server.target.way_in: (server.front, server.front_port)}
+    direct = server.port if server.target.way_in in EXTERNAL else PORT  # the router treats replies from a forwarded port specially
+    ways = {WayIn.ADDRESS: (server.pod.addresses, direct), server.target.way_in: (server.front, server.front_port)}
     for way, (addresses, port) in ways.items():
         for peer, client in peers(site, server, way).items():
             if sources := source_seen_by_pod(site, server, way, peer, client):
@@ -115,6 +123,7 @@ def peers(site: Site, server: Server, way: WayIn) -> dict[Peer, End]:
     }
     if place in CUSTOM_VPCS:
         everybody[Peer.DEFAULT_POD] = site.pod(network.default_vpc.clients[other])
+    everybody[Peer.TRANSLATED_POD] = site.pod(translated_client(site, server).pod)
     if place == Place.PEERED:
         everybody[Peer.PEERED_POD] = site.pod(*network.hub.clients.values())
     if place not in ON_VLANS and (vlans := [each.subnet.vlan for each in network.servers if each.target.place == Place.U2O]):
@@ -122,11 +131,17 @@ def peers(site: Site, server: Server, way: WayIn) -> dict[Peer, End]:
     return everybody
 
 
+def translated_client(site: Site, server: Server) -> Server:
+    return next(client for client in site.network.translated_clients if client.vpc is not server.vpc)
+
+
 def source_seen_by_pod(site: Site, server: Server, way: WayIn, peer: Peer, client: End) -> set[str]:
     """Empty if the manual does not promise that *peer* reaches the Pod this way."""
     place, nobody = server.target.place, set[str]()
     own = site.node_addresses(client.name) if peer in NODES else set(client.addresses.values())
     its_node = nobody if peer in HOSTS else site.node_addresses(client.machine)
+    if peer == Peer.TRANSLATED_POD:
+        return set(translated_client(site, server).outside.values()) if way in EXTERNAL else nobody
     if way in EXTERNAL:
         if peer in PODS_OF_ITS_VPC and place in CUSTOM_VPCS:  # these clients have no way out
             return own if way not in FLOATING | BY_NAT_GATEWAY else nobody

@@ -3,20 +3,39 @@
 from __future__ import annotations
 
 from collections.abc import Iterator, Mapping, Sequence
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from itertools import count
 
 from tests.e2e.cluster import SYSTEM, Json, crd_spec, namespace_spec, pod_spec, subnet_spec
 from tests.e2e.interfaces import definition
 from tests.e2e.multus import GROUP, KIND, PLURAL
-from tests.e2e.paths.table import BY_NAT_GATEWAY, CUSTOM_VPCS, EXTERNAL, ON_VLANS, Host, Mtu, Place, Policy, Target, WayIn, WayOut
+from tests.e2e.paths.table import (
+    BY_NAT_GATEWAY,
+    CUSTOM_VPCS,
+    EXTERNAL,
+    ON_VLANS,
+    WHOLE_ADDRESS,
+    Host,
+    Mtu,
+    Place,
+    Policy,
+    Target,
+    WayIn,
+    WayOut,
+    kind_of_pod,
+)
 
 NAMESPACE, DEFAULT_VPC, HUB, PROVIDER_NETWORK = "e2e-paths", "ovn-cluster", "paths-hub", "paths"
 NOTE = "ovn.kubernetes.io/"
-PORT, CLOSED_PORT, FRONT_PORT = 8080, 8081, 80  # policies keep everybody from the second
+PORT, CLOSED_PORT, FRONT_PORT = 8080, 8079, 80  # policies keep everybody from the second
+LAST_PORT = PORT + len(WayIn)
 SMALLER_MTU = 1300
 FAR_VLAN, FIRST_POD_VLAN = 30, 31  # the first has no Subnet: its host is behind the router
 PROTOCOLS = ("TCP", "UDP")
+TRANSLATED_CLIENTS = [
+    Target(place, WayIn.ADDRESS, way_out, Policy.OTHERS, Mtu.USUAL, Host.WORKER)
+    for place, way_out in ((Place.DEFAULT, WayOut.SNAT), (Place.OWN, WayOut.SNAT_RULE))
+]
 Addresses = Mapping[str, str]  # by family
 
 
@@ -89,6 +108,14 @@ class Server:
     outside: Addresses = field(default_factory=dict)
 
     @property
+    def name(self) -> str:
+        return f"{self.pod.name}-{self.target.way_in.name.lower().replace('_', '-')}"
+
+    @property
+    def port(self) -> int:
+        return PORT if self.target.way_in in WHOLE_ADDRESS else PORT + list(WayIn).index(self.target.way_in)
+
+    @property
     def provider(self) -> str:
         return f"{self.subnet.name}.{NAMESPACE}.ovn" if self.target.place == Place.SECOND else "ovn"
 
@@ -114,12 +141,14 @@ class Network:
         self._balanced = self._overlay_block("")  # addresses of SwitchLBRules, outside all Subnets
         self.default_vpc = self._vpc(DEFAULT_VPC, enableExternal=True, extraExternalSubnets=[self.second_external.name])
         self.hub = self._vpc(HUB)
-        self.servers = [self._server(f"t{number}", target) for number, target in enumerate(targets)]
+        self._by_kind: dict[tuple[Target, str], Server] = {}
+        self.servers = [self._server(target) for target in targets]
+        self.translated_clients = [self._pod_like(kind) for kind in TRANSLATED_CLIENTS]
         self.rules += [rule for server in self.servers for rule in self.way_in(server, server)]
 
     def add_twin(self, server: Server) -> Server:
         """A Pod like that of *server*, to which its way in can be moved."""
-        return self._server(f"{server.pod.name}-twin", server.target._replace(way_in=WayIn.ADDRESS))
+        return replace(self._pod_like(kind_of_pod(server.target), "twin"), target=server.target)
 
     # Subnets and Vpcs
 
@@ -215,21 +244,29 @@ class Network:
         self.pods.append(pod_spec(NAMESPACE, pod.name, node=pod.node, notes=notes))
         return self.pods[-1]
 
-    def _server(self, name: str, target: Target) -> Server:
-        vpc = self._vpc_of(target)
-        subnet = self._subnet_of(target, vpc)
-        server = Server(target, Pod(name, self.hosts[target.host], subnet.take()), vpc, subnet, {})
-        server.manifest = self._add_pod(server.pod, subnet, server.provider)
-        notes = server.manifest["metadata"]["annotations"]
-        if target.place == Place.SECOND:
-            notes |= {f"{NOTE}logical_switch": vpc.home.name, "k8s.v1.cni.cncf.io/networks": subnet.name}
-        self.rules += self._way_out(server)
+    def _pod_like(self, kind: Target, stem: str = "t") -> Server:
+        """The one Pod of *kind*, with its way out. No way in leads to it yet."""
+        if (kind, stem) not in self._by_kind:
+            vpc = self._vpc_of(kind)
+            subnet = self._subnet_of(kind, vpc)
+            pod = Pod(f"{stem}{len(self._by_kind)}", self.hosts[kind.host], subnet.take())
+            server = self._by_kind[kind, stem] = Server(kind, pod, vpc, subnet, {})
+            server.manifest = self._add_pod(pod, subnet, server.provider)
+            if kind.place == Place.SECOND:
+                notes = {f"{NOTE}logical_switch": vpc.home.name, "k8s.v1.cni.cncf.io/networks": subnet.name}
+                server.manifest["metadata"]["annotations"] |= notes
+            self.rules += self._way_out(server)
+        return self._by_kind[kind, stem]
+
+    def _server(self, target: Target) -> Server:
+        server = replace(self._pod_like(kind_of_pod(target)), target=target)
+        name, vpc, subnet, notes = server.name, server.vpc, server.subnet, server.manifest["metadata"]["annotations"]
         if target.way_in in EXTERNAL:
             server.front = self.external.take()
             self.rules.append(self._eip(f"{name}-in", server.front, vpc, of_gateway=target.way_in in BY_NAT_GATEWAY))
             if target.way_in == WayIn.LOAD_BALANCER:
                 self.rules.pop()  # the Service names its address itself
-        if target.way_in in (WayIn.ADDRESS, WayIn.VIP, WayIn.FIP, WayIn.DISTRIBUTED_FIP, WayIn.GATEWAY_FIP):
+        if target.way_in in WHOLE_ADDRESS:
             server.front_port = PORT
         match target.way_in:
             case WayIn.ADDRESS:
@@ -243,7 +280,7 @@ class Network:
                 server.front_port = next(self._node_ports)
             case WayIn.HOST_PORT:
                 server.front_port = next(self._node_ports) - 10000
-                ports = [{"containerPort": PORT, "hostPort": server.front_port, "protocol": protocol} for protocol in PROTOCOLS]
+                ports = [{"containerPort": server.port, "hostPort": server.front_port, "protocol": protocol} for protocol in PROTOCOLS]
                 server.manifest["spec"]["containers"][0]["ports"] = ports
         return server
 
@@ -303,9 +340,9 @@ class Network:
                     gateway["spec"]["policies"].append({"snat": True, "ipBlocks": [*alone(server.pod.addresses).values()]})
         return []
 
-    def way_in(self, server: Server, backend: Server, port: int = PORT) -> list[Json]:
+    def way_in(self, server: Server, backend: Server, port: int = 0) -> list[Json]:
         """The rules that lead from the front of *server* to the Pod of *backend*; to its *port*, if they name one."""
-        name, eip, way_in = server.pod.name, f"{server.pod.name}-in", server.target.way_in
+        name, eip, way_in, port = server.name, f"{server.name}-in", server.target.way_in, port or server.port
         ports = [{"name": protocol.lower(), "protocol": protocol, "port": FRONT_PORT, "targetPort": port} for protocol in PROTOCOLS]
         backends: Json = {"namespace": NAMESPACE, "ports": ports, "selector": [f"pod:{backend.pod.name}"]}
         if backend.target.place == Place.SECOND:
@@ -344,18 +381,19 @@ class Network:
     # policies
 
     def with_policy(self, policy: Policy) -> list[Server]:
-        return [server for server in self.servers if server.target.policy == policy]
+        """One server of each Pod."""
+        return list({server.pod.name: server for server in self.servers if server.target.policy == policy}.values())
 
     def policies(self) -> list[Json]:
-        """They allow ``PORT``, in both directions. The Pods of the SecurityGroup still have to name it."""
-        ports = [{"ports": [{"protocol": protocol, "port": PORT} for protocol in PROTOCOLS]}]
+        """They allow the ports of the servers, in both directions. The Pods of the SecurityGroup still have to name it."""
+        ports = [{"ports": [{"protocol": protocol, "port": PORT, "endPort": LAST_PORT} for protocol in PROTOCOLS]}]
         selected = {"key": "pod", "operator": "In", "values": [server.pod.name for server in self.with_policy(Policy.ITSELF)] or ["none"]}
         spec = {"podSelector": {"matchExpressions": [selected]}, "policyTypes": ["Ingress", "Egress"], "ingress": ports, "egress": ports}
         metadata = {"name": "paths", "namespace": NAMESPACE}
         rules = [
             {"ipVersion": f"ipv{family}", "protocol": protocol, "remoteType": "address", "remoteAddress": anywhere, "policy": "allow"}
             | {"priority": 1}
-            | ({"portRangeMin": PORT, "portRangeMax": PORT} if protocol != "icmp" else {})
+            | ({"portRangeMin": PORT, "portRangeMax": LAST_PORT} if protocol != "icmp" else {})
             for family, anywhere in self._own("0.0.0.0/0", "::/0").items()
             for protocol in ("tcp", "udp", "icmp")
         ]

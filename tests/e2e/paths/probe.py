@@ -99,9 +99,6 @@ class Probe:
             for address in addresses:
                 options = ["nodad", "preferred_lft", "0"] if ":" in address else []
                 ip("address", "replace", address, "dev", interface, *options)
-                if interface != "eth0":  # as docs/attachments.md asks
-                    table = str(111000 + socket.if_nametoindex(interface))
-                    ip("-6" if ":" in address else "-4", "rule", "add", "from", address, "table", table)
                 if ":" in address:
                     with socket.socket(socket.AF_INET6, socket.SOCK_RAW, socket.IPPROTO_ICMPV6) as sock:
                         sock.setsockopt(socket.IPPROTO_IPV6, socket.IPV6_MULTICAST_HOPS, 255)
@@ -113,11 +110,9 @@ class Probe:
                         request = struct.pack("!HHBBH6s4s6x4s", 1, 0x0800, 6, 4, 1, mac, *[socket.inet_aton(address)] * 2)
                         sock.sendto(request, (interface, 0x0806, 0, 0, b"\xff" * 6))
 
-    async def serve(self, servers: list[tuple[str, str, str, list[int]]]) -> None:
-        """At further ports a server is called ``NAME:PORT``."""
-        for server, space, address, ports in servers:
-            for protocol, port in (("icmp", 0), *((protocol, port) for protocol in ("tcp", "udp") for port in ports)):
-                name = f"{server}:{port}" if port in ports[1:] else server
+    async def serve(self, servers: list[tuple[str, str, str, int]]) -> None:
+        for name, space, address, port in servers:
+            for protocol in ("tcp", "udp") if port else ("icmp",):
                 sock = self.socket_for(space, address, protocol)
                 sock.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
                 sock.bind((address, port))

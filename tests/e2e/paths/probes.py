@@ -62,8 +62,10 @@ class Probes:
         for process in self._processes.values():
             process.communicate(timeout=60)
 
-    def serve(self, servers: Iterable[End], ports: Sequence[int]) -> None:
-        self._spread("serve", ((end, (end.name, end.space, address, ports)) for end in servers for address in end.addresses.values()))
+    def serve(self, ports: Iterable[tuple[End, int]]) -> None:
+        """Each end answers TCP and UDP at its port. At the port 0 it records pings."""
+        sockets = {(end.name, end.space, address, port): end for end, port in ports for address in end.addresses.values()}
+        self._spread("serve", ((end, words) for words, end in sockets.items()))
 
     def claim(self, end: End, interface: str) -> None:
         self._call(end.machine, "claim", end.space, interface, [*end.addresses.values()])

@@ -33,7 +33,7 @@ def groups_of(case: Case) -> list[tuple[str, ...]]:
 
 def describe(case: Case) -> str:
     request = case.request
-    return f"{request.client.name} -> {request.address} port {request.port} ({case.server.pod.name}: {', '.join(values(case))})"
+    return f"{request.client.name} -> {request.address} port {request.port} ({case.server.name}: {', '.join(values(case))})"
 
 
 def report(wrong: Sequence[tuple[Case, str]], asked: Sequence[Case]) -> str:

@@ -27,7 +27,7 @@ def family_of(address: str) -> str:
 
 class Site:
     def __init__(self, cluster: Cluster, network: Network, servers: Sequence[Server]) -> None:
-        self.cluster, self.network, self.servers = cluster, network, servers
+        self.cluster, self.network, self.servers = cluster, network, [*servers, *network.translated_clients]
         self.userspace = not cluster.plan.machines
         self.with_policies = False
         self.vlans = sorted({FAR_VLAN, *(subnet.vlan for subnet in network.subnets.values() if subnet.vlan)})
@@ -70,6 +70,7 @@ class Site:
         cluster, network, gateway = self.cluster, self.network, self.network.hosts[Host.GATEWAY]
         with ExitStack() as undo:
             for vlan in set(self.vlans) - set(VLANS.values()):
+                self._remove_vlan(vlan)  # a run that was killed leaves it behind
                 undo.callback(self._remove_vlan, vlan)
                 self._add_vlan(vlan)
             undo.callback(cluster.kubectl, "label", "node", gateway, f"{NOTE}external-gw-")
@@ -158,16 +159,16 @@ class Site:
             hot_plug(cluster, pods[server.pod.name], "net1", server.subnet.name)
 
         with ThreadPoolExecutor(4) as pool:
-            list(pool.map(plug_second, (server for server in self.servers if server.target.place == Place.SECOND)))
+            list(pool.map(plug_second, {each.pod.name: each for each in self.servers if each.target.place == Place.SECOND}.values()))
         self.read_fronts()
 
     def read_fronts(self) -> None:
         """The addresses of ways in that the cluster chooses."""
-        for server in self.servers:
+        for server in self.network.servers:
             if server.target.way_in in BY_NODE:
                 server.front = self.node(self.front_node(server)).addresses
             elif server.target.way_in == WayIn.CLUSTER_IP:
-                server.front = by_family_of(self.cluster.get("service", server.pod.name, NAMESPACE)["spec"]["clusterIPs"])
+                server.front = by_family_of(self.cluster.get("service", server.name, NAMESPACE)["spec"]["clusterIPs"])
 
     def _read_annotated_addresses(self) -> None:
         """An annotation names one address. Its OvnEip has one of the other family too."""
@@ -177,12 +178,15 @@ class Site:
                 server.outside = by_family_of(next(eip for eip in eips if set(server.outside.values()) <= set(eip)))
 
     def _serve(self) -> None:
-        ends = [*map(self.server, self.servers), *map(self.host, self.vlans)]
+        ports = [(self.host(vlan), port) for vlan in self.vlans for port in (0, PORT)]
         for server in self.servers:
+            ends = [self.server(server)]
             if server.target.way_in == WayIn.VIP:
-                ends.append(self.server(server)._replace(addresses=server.front))
-                self.probes.claim(ends[-1], "net1" if server.target.place == Place.SECOND else "eth0")
-        self.probes.serve(ends, (PORT, CLOSED_PORT))
+                ends.append(ends[0]._replace(addresses=server.front))
+                self.probes.claim(ends[1], "net1" if server.target.place == Place.SECOND else "eth0")
+            ports += [(end, port) for end in ends for port in (0, PORT, server.port)]
+            ports.append((ends[0]._replace(name=f"{server.pod.name}:{CLOSED_PORT}"), CLOSED_PORT))
+        self.probes.serve(ports)
 
     def _remove_objects(self, first: int) -> None:
         paths, self.cluster.api.created[first:] = self.cluster.api.created[first:], []

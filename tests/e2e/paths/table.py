@@ -72,7 +72,7 @@ class Host(StrEnum):
 
 
 class Target(NamedTuple):
-    """A Pod that answers."""
+    """A Pod that answers, with one of its ways in."""
 
     place: Place
     way_in: WayIn
@@ -123,18 +123,29 @@ def meetings(target: Target, strength: int) -> set[tuple[object, ...]]:
     return set(combinations(enumerate(target), strength))
 
 
-def covering(strength: int) -> list[Target]:
-    """Targets in which any *strength* values meet that can. Each is the one that adds most, so the list is always the same."""
-    wanted = {target: meetings(target, strength) for target in all_targets()}
+def kind_of_pod(target: Target) -> Target:
+    """Ways in share a Pod, each at a port of its own. A floating address would hide the Pod's way out from the others."""
+    return target if target.way_in in FLOATING else target._replace(way_in=WayIn.ADDRESS)
+
+
+def covering(strength: int) -> list[list[Target]]:
+    """The targets of each Pod, such that any *strength* values meet that can. Each Pod is the one that adds most."""
+    pods: dict[Target, list[Target]] = {}
+    for target in all_targets():
+        pods.setdefault(kind_of_pod(target), []).append(target)
+    wanted = {kind: set().union(*(meetings(target, strength) for target in targets)) for kind, targets in pods.items()}
     missing = set().union(*wanted.values())
     order = Random(0).sample(list(wanted), len(wanted))  # or else ties would always go to the same values
-    queue, chosen = [(-len(wanted[target]), rank, target) for rank, target in enumerate(order)], []
+    queue, chosen = [(-len(wanted[kind]), rank, kind) for rank, kind in enumerate(order)], []
     heapq.heapify(queue)
     while missing:
-        known_gain, rank, target = heapq.heappop(queue)
-        if (gain := len(wanted[target] & missing)) == -known_gain:
-            chosen.append(target)
-            missing -= wanted[target]
+        known_gain, rank, kind = heapq.heappop(queue)
+        if (gain := len(wanted[kind] & missing)) == -known_gain:
+            chosen.append([])
+            for target in pods[kind]:
+                if added := meetings(target, strength) & missing:
+                    chosen[-1].append(target)
+                    missing -= added
         elif gain:
-            heapq.heappush(queue, (-gain, rank, target))
+            heapq.heappush(queue, (-gain, rank, kind))
     return chosen

@@ -10,8 +10,8 @@ from collections.abc import Iterator, Sequence
 import pytest
 
 from tests.e2e.cluster import Cluster
-from tests.e2e.paths import changes, model
-from tests.e2e.paths.model import Case
+from tests.e2e.paths import changes
+from tests.e2e.paths.model import Case, all_cases
 from tests.e2e.paths.network import Network
 from tests.e2e.paths.probes import Outcome
 from tests.e2e.paths.report import report
@@ -28,15 +28,11 @@ Batch = tuple[Site, changes.Pairs]
 
 @pytest.fixture(scope="module", params=["pairs", *(f"triples-{number}" for number in range(BATCHES))])
 def batch(cluster: Cluster, request: pytest.FixtureRequest) -> Iterator[Batch]:
-    targets = covering(2) if request.param == "pairs" else covering(3)[int(request.param[-1]) :: BATCHES]
-    network = Network(targets, cluster.families, cluster.plan.nodes)
+    pods = covering(2) if request.param == "pairs" else covering(3)[int(request.param[-1]) :: BATCHES]
+    network = Network([target for targets in pods for target in targets], cluster.families, cluster.plan.nodes)
     pairs = changes.add_twins(network)
     with Site(cluster, network, [*network.servers, *(twin for _, twin in pairs)]).running() as site:
         yield site, pairs
-
-
-def all_cases(site: Site) -> list[Case]:
-    return [case for server in site.network.servers for case in model.cases(site, server)]
 
 
 def wrong_ones(site: Site, cases: Sequence[Case]) -> list[tuple[Case, str]]:
