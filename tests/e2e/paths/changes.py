@@ -75,6 +75,8 @@ def _under(
 
     def after_change(name: str, case: Case, receivers: Collection[str]) -> str:
         is_udp = case.request.protocol == "udp"
+        if case.way in BY_NODE and not after:
+            return ""  # kube-proxy keeps the connections of a deleted Service: kubernetes/kubernetes#141371
         if before[name] != after.get(name) and before[name] in receivers and (is_udp or case.way not in SERVICES):
             return "the old target still gets it"
         return "the new target does not get it" if is_udp and after and after[name] not in receivers else ""

@@ -6,8 +6,8 @@ from collections.abc import Iterator
 from enum import StrEnum
 from typing import NamedTuple
 
-from tests.e2e.paths.network import CLOSED_PORT, DEFAULT_VPC, FAR_VLAN, PORT, Addresses, Server
-from tests.e2e.paths.probes import End, Outcome, Request
+from tests.e2e.paths.network import CLOSED_PORT, FAR_VLAN, PORT, Addresses, Server
+from tests.e2e.paths.probes import DATA_CENTRE, End, Outcome, Request
 from tests.e2e.paths.site import Site
 from tests.e2e.paths.table import (
     BY_NAT_GATEWAY,
@@ -27,7 +27,6 @@ from tests.e2e.paths.table import (
 )
 
 LARGE = {Mtu.USUAL: 2500, Mtu.SMALLER: 1400}  # bytes: above the Pod's MTU
-BY_PORT = (Policy.ITSELF, Policy.SECURITY_GROUP)
 
 
 class Peer(StrEnum):
@@ -100,15 +99,16 @@ def requests(site: Site, server: Server, way: WayIn | None, client: End, address
         yield Request(client, address, port, "udp")
         if whole_address and policy != Policy.ITSELF:  # a NetworkPolicy cannot name ICMP
             yield Request(client, address, 0, "icmp")
-        lost = not whole_address or policy in BY_PORT or is_lost_at_fip(server, way, client, address)
-        if not (site.userspace and lost):  # fragments: limits of that datapath
+        if not (site.userspace and is_lost_in_userspace(server, way, client, address)):
             yield Request(client, address, port, "udp", LARGE[server.target.mtu])
 
 
-def is_lost_at_fip(server: Server, way: WayIn | None, client: End, address: str) -> bool:
+def is_lost_in_userspace(server: Server, way: WayIn | None, client: End, address: str) -> bool:
+    """Large datagrams that Open vSwitch loses. The OvnFip and the Subnet say so."""
     if ":" not in address:
         return server.target.way_in == WayIn.DISTRIBUTED_FIP and way != WayIn.ADDRESS
-    return way in FLOATING & BY_ROUTER and server.target.mtu == Mtu.SMALLER and client.name.startswith(DEFAULT_VPC)
+    is_pod = client.machine not in (client.name, DATA_CENTRE)
+    return is_pod and server.target.mtu == Mtu.SMALLER and way in BY_ROUTER | {WayIn.CLUSTER_IP, WayIn.SWITCH_LB}
 
 
 def peers(site: Site, server: Server, way: WayIn) -> dict[Peer, End]:

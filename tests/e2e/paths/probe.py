@@ -21,7 +21,7 @@ from contextlib import contextmanager, suppress
 from pathlib import Path
 
 TOKEN = 16  # bytes
-ATTEMPTS, TIMEOUT = 3, 1.0  # the first packets may be spent on ARP and on learning the path's MTU
+ATTEMPTS, TIMEOUT = 3, 2.0  # the first packets may be spent on ARP and on learning the path's MTU
 AT_ONCE = 60
 INTERVAL = 0.1  # of flows
 CLONE_NEWNET, SIOCGIFHWADDR, ETH_P_ALL = 0x40000000, 0x8927, 3
