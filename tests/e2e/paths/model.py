@@ -7,7 +7,7 @@ from enum import StrEnum
 from typing import NamedTuple
 
 from tests.e2e.paths.network import CLOSED_PORT, FAR_VLAN, PORT, Addresses, Server
-from tests.e2e.paths.probes import DATA_CENTRE, End, Outcome, Request
+from tests.e2e.paths.probes import End, Outcome, Request
 from tests.e2e.paths.site import Site
 from tests.e2e.paths.table import (
     BY_NAT_GATEWAY,
@@ -81,10 +81,10 @@ def cases(site: Site, server: Server) -> Iterator[Case]:
     for way, (addresses, port) in ways.items():
         for peer, client in peers(site, server, way).items():
             if sources := source_seen_by_pod(site, server, way, peer, client):
-                for request in requests(site, server, way, client, addresses, port):
+                for request in requests(site, server, way, peer, client, addresses, port):
                     yield Case(server, way, peer, request, server.pod.name, frozenset(sources))
     for peer, host in hosts_outside(site, server).items():
-        for request in requests(site, server, None, site.server(server), host.addresses, PORT):
+        for request in requests(site, server, None, peer, site.server(server), host.addresses, PORT):
             yield Case(server, None, peer, request, host.name, frozenset({source_seen_outside(site, server, request.family)}))
     if site.with_policies and server.target.policy != Policy.OTHERS:
         for address in server.pod.addresses.values():
@@ -92,23 +92,34 @@ def cases(site: Site, server: Server) -> Iterator[Case]:
             yield Case(server, WayIn.ADDRESS, Peer.POD, request, server.pod.name, frozenset())
 
 
-def requests(site: Site, server: Server, way: WayIn | None, client: End, addresses: Addresses, port: int) -> Iterator[Request]:
+def requests(site: Site, server: Server, way: WayIn | None, peer: Peer, client: End, addresses: Addresses, port: int) -> Iterator[Request]:
     whole_address, policy = way is None or way in WHOLE_ADDRESS, server.target.policy if site.with_policies else None
     for address in addresses.values():
-        yield Request(client, address, port, "tcp")
-        yield Request(client, address, port, "udp")
+        every = [Request(client, address, port, "tcp"), Request(client, address, port, "udp")]
+        every.append(every[-1]._replace(size=LARGE[server.target.mtu]))
         if whole_address and policy != Policy.ITSELF:  # a NetworkPolicy cannot name ICMP
-            yield Request(client, address, 0, "icmp")
-        if not (site.userspace and is_lost_in_userspace(server, way, client, address)):
-            yield Request(client, address, port, "udp", LARGE[server.target.mtu])
+            every.append(Request(client, address, 0, "icmp"))
+        yield from (each for each in every if not (site.userspace and is_lost_in_userspace(site, server, way, peer, each)))
 
 
-def is_lost_in_userspace(server: Server, way: WayIn | None, client: End, address: str) -> bool:
-    """Large datagrams that Open vSwitch loses. The OvnFip and the Subnet say so."""
-    if ":" not in address:
-        return server.target.way_in == WayIn.DISTRIBUTED_FIP and way != WayIn.ADDRESS
-    is_pod = client.machine not in (client.name, DATA_CENTRE)
-    return is_pod and server.target.mtu == Mtu.SMALLER and way in BY_ROUTER | {WayIn.CLUSTER_IP, WayIn.SWITCH_LB}
+def is_lost_in_userspace(site: Site, server: Server, way: WayIn | None, peer: Peer, request: Request) -> bool:
+    """The limits of that datapath in the manual. The rule or the Subnet says so."""
+    target, is_ipv6 = server.target, request.family == "6"
+    if peer == Peer.TRANSLATED_POD and way in BY_ROUTER - FLOATING:  # too many recirculations
+        has_snat = target.way_out in (WayOut.EIP, WayOut.SNAT, WayOut.SNAT_RULE, WayOut.SOURCE_ROUTE)
+        if request.size or (has_snat and target.host == Host.GATEWAY):
+            return True
+    if not request.size:
+        return False
+    if target.way_in == WayIn.DISTRIBUTED_FIP and way != WayIn.ADDRESS and not is_ipv6:
+        return True
+    if peer in NODES | HOSTS:
+        return False
+    if target.mtu == Mtu.SMALLER:
+        translating = BY_ROUTER | {WayIn.CLUSTER_IP, WayIn.SWITCH_LB} | (BY_NAT_GATEWAY if peer == Peer.TRANSLATED_POD else set())
+        return is_ipv6 and way in translating
+    narrow = any(other.vpc is server.vpc and other.target.mtu == Mtu.SMALLER for other in site.servers)
+    return narrow and way in BY_ROUTER and peer in (Peer.DEFAULT_POD, Peer.TRANSLATED_POD)
 
 
 def peers(site: Site, server: Server, way: WayIn) -> dict[Peer, End]:

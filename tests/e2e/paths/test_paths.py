@@ -20,13 +20,12 @@ from tests.e2e.paths.table import covering
 from tests.e2e.paths.traces import disagreements
 from tests.thorough import on_demand
 
-BATCHES = 4  # of triples, so that the nodes have room for their Pods
-ROUNDS = 6  # of three seconds each at least: time for rules and health checks to reach all nodes
-pytestmark = on_demand
+BATCHES = 3  # of triples, so that the nodes have room for their Pods
+ROUNDS = 6  # of six seconds each at least: time for rules and health checks to reach all nodes
 Batch = tuple[Site, changes.Pairs]
 
 
-@pytest.fixture(scope="module", params=["pairs", *(f"triples-{number}" for number in range(BATCHES))])
+@pytest.fixture(scope="module", params=["pairs", *(pytest.param(f"triples-{number}", marks=on_demand) for number in range(BATCHES))])
 def batch(cluster: Cluster, request: pytest.FixtureRequest) -> Iterator[Batch]:
     pods = covering(2) if request.param == "pairs" else covering(3)[int(request.param[-1]) :: BATCHES]
     network = Network([target for targets in pods for target in targets], cluster.families, cluster.plan.nodes)
@@ -39,6 +38,7 @@ def wrong_ones(site: Site, cases: Sequence[Case]) -> list[tuple[Case, str]]:
     """Those of *cases* that are wrong in every round, and those about which a trace says something else."""
     outcomes: dict[int, Outcome] = {}
     left = list(range(len(cases)))
+    site.cluster.northbound("--wait=hv", "sync")
     for _ in range(ROUNDS):
         outcomes |= zip(left, site.probes.ask([cases[index].request for index in left]), strict=True)
         left = [index for index in left if cases[index].fault(outcomes[index])]
