@@ -77,25 +77,22 @@ def _family(address: str) -> socket.AddressFamily:
 async def _accept(listener: socket.socket, server: web.Server, tls: ssl.SSLContext | None) -> None:
     loop = asyncio.get_running_loop()
     opening: set[asyncio.Task[None]] = set()
+    peers: dict[socket.socket, str] = {}  # the server's transports cannot be asked: those of TLS raise while they close
     while True:
         try:
             connection, peer = await loop.sock_accept(listener)
         except OSError:  # the caller has gone, or there is no file descriptor left
             await asyncio.sleep(PAUSE)
             continue
-        full = len(opening) + len(server.connections) >= MAX_CONNECTIONS or _count_of(peer[0], server) >= MAX_PER_ADDRESS
+        peers = {other: address for other, address in peers.items() if other.fileno() >= 0}
+        full = len(peers) >= MAX_CONNECTIONS or sum(address == peer[0] for address in peers.values()) >= MAX_PER_ADDRESS
         if full and not is_local(peer[0]):
             connection.close()
             continue
+        peers[connection] = peer[0]
         task = asyncio.create_task(_open(connection, server, tls))
         opening.add(task)
         task.add_done_callback(opening.discard)
-
-
-def _count_of(address: str, server: web.Server) -> int:
-    """How many connections *address* has."""
-    peers = (connection.transport.get_extra_info("peername") for connection in server.connections if connection.transport)
-    return sum(peer is not None and peer[0] == address for peer in peers)
 
 
 async def _open(connection: socket.socket, server: web.Server, tls: ssl.SSLContext | None) -> None:

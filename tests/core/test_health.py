@@ -5,10 +5,11 @@ from __future__ import annotations
 import asyncio
 import gc
 import socket
+import ssl
 import subprocess
 from asyncio.sslproto import SSLProtocol
 from collections.abc import AsyncIterator
-from contextlib import asynccontextmanager
+from contextlib import asynccontextmanager, suppress
 from dataclasses import replace
 from pathlib import Path
 
@@ -165,6 +166,23 @@ async def test_who_speaks_no_tls_disturbs_nobody() -> None:
         writer.write(b"GET /metrics HTTP/1.1\r\n\r\n")
         await reader.read()
         writer.close()
+        assert await get(f"{url}/healthz") == (200, "ok\n")
+
+
+async def test_clients_that_leave_in_the_middle_of_a_request_disturb_nobody() -> None:
+    """As the API server does when the webhook is late. Their transports are closed twice, while the next client connects."""
+    context = ssl.create_default_context()
+    context.check_hostname, context.verify_mode = False, ssl.CERT_NONE
+
+    def ask_and_leave(port: int) -> None:
+        for _ in range(50):
+            with context.wrap_socket(socket.create_connection(("127.0.0.1", port), 10)) as connection, suppress(OSError):
+                connection.sendall(b"GET /healthz HTTP/1.1\r\nHost: a\r\nConnection: close\r\n\r\n")
+                connection.setblocking(False)
+                connection.unwrap()
+
+    async with secure() as (_, url):
+        await asyncio.gather(*(asyncio.to_thread(ask_and_leave, int(url.rpartition(":")[2])) for _ in range(4)))
         assert await get(f"{url}/healthz") == (200, "ok\n")
 
 
