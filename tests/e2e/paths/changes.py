@@ -14,7 +14,7 @@ from tests.e2e.paths.table import BY_NODE, WayIn, WayOut
 
 PATIENCE = 10  # seconds. A flow that a change has missed goes on for ever
 WATCH = 0.5  # seconds in which each flow sends five times
-# As in Kubernetes, a TCP connection to a Pod that is no longer selected goes on.
+# As in Kubernetes, a TCP connection to a Pod that is no longer selected goes on. So may one that a switch has forwarded.
 SERVICES = BY_NODE | {WayIn.CLUSTER_IP, WayIn.LOAD_BALANCER, WayIn.SWITCH_LB, WayIn.ROUTER_LB}
 Pairs = Sequence[tuple[Server, Server]]  # a server, and its twin
 
@@ -51,13 +51,15 @@ def faults(site: Site, pairs: Pairs) -> Iterator[tuple[Case, str]]:
     first = {server.name: server.pod.name for server, _ in pairs}
     second = first | {server.name: f"{server.pod.name}:{CLOSED_PORT}" for server, _ in edited}
     third = {server.name: twin.pod.name for server, twin in pairs}
+    inner = tuple(prefix for subnet in network.subnets.values() if not subnet.vlan for prefix in subnet.prefixes.values())
+    leaked: list[str] = []
+    site.probes.heard()
     for change, before, after in ((edit, first, second), (move, second, third), (delete, third, {})):
         yield from ((case, f"{change.__name__}: {fault}") for case, fault in _under(change, site, cases, before, after))
-    inner = tuple(prefix for subnet in network.subnets.values() if not subnet.vlan for prefix in subnet.prefixes.values())
-    leaked = sorted(source for source in site.probes.heard() if source.startswith(inner))
+        leaked += sorted(f"{change.__name__}: {source}" for source in site.probes.heard() if source.startswith(inner))
     site.cluster.create(*(rule for some in rules.values() for rule in some))
     site.read_fronts()
-    assert not leaked, f"inner addresses on the wire: {leaked}"
+    assert not leaked, "\n".join(["inner addresses on the wire:", *leaked])
 
 
 def is_flow(case: Case) -> bool:
@@ -77,7 +79,8 @@ def _under(
         is_udp = case.request.protocol == "udp"
         if case.way in BY_NODE and not after:
             return ""  # kube-proxy keeps the connections of a deleted Service: kubernetes/kubernetes#141371
-        if before[name] != after.get(name) and before[name] in receivers and (is_udp or case.way not in SERVICES):
+        may_go_on = not is_udp and (case.way in SERVICES or (case.way == WayIn.DNAT and case.peer in model.PODS_OF_ITS_VPC))
+        if before[name] != after.get(name) and before[name] in receivers and not may_go_on:
             return "the old target still gets it"
         return "the new target does not get it" if is_udp and after and after[name] not in receivers else ""
 

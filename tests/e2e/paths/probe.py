@@ -204,16 +204,17 @@ class Probe:
         """Records the source of each IP packet that arrives in *spaces*."""
         for space in spaces:
             sock = self.open(space, socket.AF_PACKET, socket.SOCK_DGRAM, socket.htons(ETH_P_ALL))
-            self.loop.add_reader(sock, self.on_frame, sock)
+            self.loop.add_reader(sock, self.on_frame, Path(space).name, sock)
 
-    def on_frame(self, sock: socket.socket) -> None:
+    def on_frame(self, host: str, sock: socket.socket) -> None:
         with suppress(OSError):
-            packet, (_, ethertype, direction, *_) = sock.recvfrom(64)
+            packet, (_, ethertype, direction, _, mac) = sock.recvfrom(64)
             if direction == socket.PACKET_HOST and ethertype in (0x0800, 0x86DD):
                 family, source = (socket.AF_INET, packet[12:16]) if ethertype == 0x0800 else (socket.AF_INET6, packet[8:24])
                 protocol, header = (packet[9], 20) if ethertype == 0x0800 else (packet[6], 40)
                 what = f"TCP flags {packet[header + 13]:#x}" if protocol == socket.IPPROTO_TCP else f"protocol {protocol}"
-                self.sources.add(f"{socket.inet_ntop(family, source)} {what}")
+                port = int.from_bytes(packet[header : header + 2], "big")
+                self.sources.add(f"{socket.inet_ntop(family, source)} port {port} {what}, from {mac.hex(':')} at {host}")
 
     async def heard(self) -> list[str]:
         """The sources since the last call, each with the kind of packet."""
