@@ -13,6 +13,7 @@ from ovnloom.plugins.natgateway.rules import IptablesSnatRule, NatMapping, rules
 from ovnloom.sdk import SUBNETS, ClusterConfig, Contribution, Row, RowKey, SetElement, Value, View, net, reserve_priority
 from ovnloom.sdk.names import in_ovn
 from ovnloom.sdk.replies import BY_GATEWAY_POD, marked_replies, return_paths, unmarked
+from ovnloom.sdk.translated import Guard, external_ports
 
 # One Pod may be the target of two gateways. Then the port tells whose reply it is.
 DNAT_REPLIES = reserve_priority("Logical_Router_Policy", 31303, "replies to connections that came in through a NAT gateway's DNAT rule")
@@ -33,6 +34,14 @@ def through_the_gateway(gateway: Gateway, replicas: Sequence[Replica], view: Vie
     next_hops = {family_of(address): address for address in active.addresses}
     yield from _policies(gateway, "dnat", DNAT_REPLIES, [mapping for mapping in mappings if mapping.protocol], next_hops)
     yield from _policies(gateway, "fip", FIP_REPLIES, [mapping for mapping in mappings if not mapping.protocol], next_hops)
+
+
+def against_leaks(gateway: Gateway, view: View, cluster: ClusterConfig) -> Iterator[Contribution]:
+    """When a rule goes, late replies take the routes of the Vpc. Those may lead to an external port of its router."""
+    guard = Guard("natgateway", gateway.spec.external_subnet, external_ports(gateway.spec.vpc, view, cluster))
+    for rule, mapping in rules_of_gateway(gateway.name, view) if guard.ports else ():
+        if not isinstance(rule, IptablesSnatRule):
+            yield from guard.after(rule.metadata.uid, mapping.internal, mapping.protocol, mapping.internal_port)
 
 
 def _marks(gateway: Gateway, mac: str, targets: Collection[str], view: View) -> Iterator[Row]:

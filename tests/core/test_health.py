@@ -7,6 +7,7 @@ import gc
 import socket
 import ssl
 import subprocess
+import time
 from asyncio.sslproto import SSLProtocol
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager, suppress
@@ -171,19 +172,25 @@ async def test_who_speaks_no_tls_disturbs_nobody() -> None:
 
 async def test_clients_that_leave_in_the_middle_of_a_request_disturb_nobody() -> None:
     """As the API server does when the webhook is late. Their transports are closed twice, while the next client connects."""
-    context = ssl.create_default_context()
+    port, application, context = free_port(), web.Application(), ssl.create_default_context()
     context.check_hostname, context.verify_mode = False, ssl.CERT_NONE
 
-    def ask_and_leave(port: int) -> None:
-        for _ in range(50):
-            with context.wrap_socket(socket.create_connection(("127.0.0.1", port), 10)) as connection, suppress(OSError):
-                connection.sendall(b"GET /healthz HTTP/1.1\r\nHost: a\r\nConnection: close\r\n\r\n")
+    async def late(_request: web.Request) -> web.Response:
+        time.sleep(0.003)  # noqa: ASYNC251  # a busy process
+        return web.Response(text="ok")
+
+    def ask_and_leave() -> None:
+        for number in range(60):
+            with context.wrap_socket(socket.create_connection(("127.0.0.1", port), 20)) as connection, suppress(OSError):
+                connection.sendall(b"GET / HTTP/1.1\r\nHost: a\r\nConnection: close\r\n\r\n")
+                time.sleep(number % 10 / 1000)
                 connection.setblocking(False)
                 connection.unwrap()
 
-    async with secure() as (_, url):
-        await asyncio.gather(*(asyncio.to_thread(ask_and_leave, int(url.rpartition(":")[2])) for _ in range(4)))
-        assert await get(f"{url}/healthz") == (200, "ok\n")
+    application.add_routes([web.get("/", late)])
+    async with listen.serving(application, port, ["127.0.0.1"], await listen.own_certificate()):
+        await asyncio.gather(*(asyncio.to_thread(ask_and_leave) for _ in range(6)))
+        assert await get(f"https://127.0.0.1:{port}/") == (200, "ok")
 
 
 async def test_a_probe_that_only_connects_leaves_no_buffers_behind() -> None:

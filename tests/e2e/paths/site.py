@@ -82,13 +82,14 @@ class Site:
             self.wait_until_ready(network.base)
             cluster.create(*network.pods)
             self.wait_until_ready(network.pods, seconds=400)
-            cluster.create(*network.rules)
             self._finish_pods()
-            self.wait_until_ready(network.rules)
-            self._read_annotated_addresses()
             self.probes = Probes(cluster)
             undo.callback(self.probes.close)
-            self._serve()
+            self._serve()  # before health checks begin: a backend that has failed them needs a minute to come back
+            cluster.create(*network.rules)
+            self.wait_until_ready(network.rules)
+            self.read_fronts()
+            self._read_annotated_addresses()
             yield self
 
     def add_policies(self) -> None:
@@ -147,7 +148,7 @@ class Site:
         subprocess.run(["ip", "netns", "del", plan.space(f"vlan{vlan}")], check=False)
 
     def _finish_pods(self) -> None:
-        """Does what Multus and keepalived would do, and reads what the cluster has chosen."""
+        """Does what Multus would do, and reads what the cluster has chosen."""
         cluster = self.cluster
         pods = {obj["metadata"]["name"]: pod_of(obj) for obj in cluster.all("pod", NAMESPACE)}
         self._macs = {name: pod.mac for name, pod in pods.items()}
@@ -160,7 +161,6 @@ class Site:
 
         with ThreadPoolExecutor(4) as pool:
             list(pool.map(plug_second, {each.pod.name: each for each in self.servers if each.target.place == Place.SECOND}.values()))
-        self.read_fronts()
 
     def read_fronts(self) -> None:
         """The addresses of ways in that the cluster chooses."""
