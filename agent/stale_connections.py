@@ -1,9 +1,11 @@
-"""Deletes the tracked connections of NAT rows and UDP backends that the switch no longer has.
+"""Deletes the tracked connections that keep a flow from following a change of a NAT row or of a load balancer for UDP.
 
-The datapath translates a connection for as long as it is used, so a UDP flow would stay with the former target of an address for good. OVN
-deletes connections for load balancers only, and too early: until the switch has revalidated its cached flows, the next packet makes the
-same connection again. The flows of the bridge tell when something is really gone, and only on the nodes that can have its connections.
-Each stateful source NAT has a flow for untracked packets, as hardly anything else does, and each backend has one that detects hairpins.
+The datapath keeps the translation of a connection, or the lack of one, for as long as it is used. So a UDP flow would stay with the former
+target of an address for good, or never reach the first one. OVN deletes connections only for backends that go, and too early: until the
+switch has revalidated its cached flows, the next packet makes the same connection again.
+
+The flows of the bridge tell of a change, and only on the nodes that can have such connections. Each stateful source NAT has a flow for
+untracked packets, as hardly anything else does, and each backend has one that detects hairpins.
 """
 
 from __future__ import annotations
@@ -12,6 +14,7 @@ import asyncio
 import re
 import socket
 import struct
+from collections import Counter
 from collections.abc import Iterator
 from itertools import product
 from pathlib import Path
@@ -26,13 +29,13 @@ from ovnloom.core.kube import backoff
 
 log = structlog.get_logger()
 
-# Each deletion walks the datapath's whole table. If more rows go at once, a gateway port has moved away, and its connections expire.
+# Each deletion walks the datapath's whole table. If more changes at once, a gateway port has moved or the node has joined a Vpc.
 MOST_AT_ONCE = 100
 _REVALIDATED = (0.3, 1.0, 4.0)  # seconds after a change, on an idle, a busy and an overloaded switch
 _LONGEST_PAUSE = 10.0  # seconds between two connections
 _VERSION = 5  # OpenFlow 1.4, the first with flow monitors
 _EXPERIMENTER, _MULTIPART_REQUEST, _MULTIPART_REPLY, _FLOW_MONITOR = 4, 18, 19, 16
-_REMOVED, _MODIFIED, _PAUSED, _RESUMED = 2, 3, 5, 6  # events of a monitor; the lower ones are for flows that are there
+_ADDED, _REMOVED, _MODIFIED, _PAUSED, _RESUMED = 1, 2, 3, 5, 6  # events of a monitor; 0 is for flows that are there
 _NICIRA, _CT_FLUSH = 0x2320, 32
 _ORIGINAL, _REPLY, _MARK, _MARK_MASK = 0, 1, 3, 4  # properties of that message
 _SOURCE, _DESTINATION, _SOURCE_PORT, _DESTINATION_PORT = range(4)  # of its tuples
@@ -57,14 +60,23 @@ class Backend(NamedTuple):
     address: bytes
     port: bytes
 
+    @property
+    def unbalanced(self) -> Backend:
+        """Where connections lead that began before the VIP had a backend."""
+        return self._replace(address=self.vip, port=self.vip_port)
+
+
+Target = Translation | Backend
+
 
 class Targets:
     """What the updates of the flow monitors say. Pure."""
 
     def __init__(self) -> None:
-        self._by_flow: dict[bytes, Translation] = {}
-        self._removed: set[Translation | Backend] = set()  # since the last call of take_gone
-        self._gone: set[Translation | Backend] = set()
+        self._by_flow: dict[bytes, Target] = {}
+        self._flows: Counter[Target] = Counter()  # of each target
+        self._users: Counter[Target] = Counter()  # of each VIP and external address
+        self._candidates: set[Target] = set()
         self._paused = False  # the switch holds back additions
 
     def update(self, updates: bytes) -> None:
@@ -75,40 +87,35 @@ class Targets:
                 self._paused = event == _PAUSED
             elif event <= _MODIFIED:
                 end = 24 + int.from_bytes(update[26:28], "big")  # of the match
-                flow, fields = update[4:5] + update[10:12] + update[24:end], list(_fields(update[28:end]))  # table, priority, match
+                flow = update[4:5] + update[10:12] + update[24:end]  # table, priority, match
                 if before := self._by_flow.pop(flow, None):
-                    self._removed.add(before)
-                target: Translation | Backend | None = _hairpin_backend(fields)
-                if not target and event != _REMOVED and (action := _SOURCE_NAT.search(update, end)):
-                    target = self._by_flow[flow] = Translation(_exact(fields, _IP_SOURCE), action[1] or action[2])
-                    self._gone.discard(target._replace(internal=b""))  # that of a block, whose address is in use again
-                if target and event == _REMOVED:
-                    self._removed.add(target)
-                elif target:
-                    self._removed.discard(target)
-                    self._gone.discard(target)
+                    self._count(before, -1)
+                    self._candidates.add(before)
+                if event != _REMOVED and (target := _target(update[28:end], update[end:])):
+                    if event == _ADDED and isinstance(target, Backend) and not self._users[target.unbalanced]:
+                        self._candidates.add(target.unbalanced)
+                    self._by_flow[flow] = target
+                    self._count(target, 1)
 
-    def take_gone(self) -> set[Translation | Backend]:
-        """Those whose connections have to go. Those of a block cannot be told from others with the same external address."""
-        if self._paused or not self._removed:
-            return set()
-        current = set(self._by_flow.values())
-        in_use = {translation.external for translation in current}
-        backends = {one for one in self._removed if isinstance(one, Backend)}
-        translations = {
-            one for one in self._removed - current if isinstance(one, Translation) and (one.internal or one.external not in in_use)
-        }
-        gone = {one for some in (backends, translations) if len(some) <= MOST_AT_ONCE for one in some}
-        self._removed.clear()
-        self._gone |= gone
-        return gone
+    def take_stale(self) -> list[Target]:
+        """Those whose connections have become stale since the last call."""
+        if self._paused:
+            return []
+        stale, self._candidates = [target for target in self._candidates if self.is_stale(target)], set()
+        kinds = ([target for target in stale if isinstance(target, kind)] for kind in (Translation, Backend))
+        return [target for some in kinds if len(some) <= MOST_AT_ONCE for target in some]
 
-    def is_gone(self, target: Translation | Backend, *, forget: bool) -> bool:
-        """Whether one of ``take_gone`` has not come back."""
-        gone = target in self._gone
-        if forget:
-            self._gone.discard(target)
-        return gone
+    def is_stale(self, target: Target) -> bool:
+        """The connections of a block cannot be told from others with the same external address."""
+        is_block = isinstance(target, Translation) and not target.internal
+        return not (self._users if is_block else self._flows)[target]
+
+    def _count(self, target: Target, step: int) -> None:
+        shared = target.unbalanced if isinstance(target, Backend) else target._replace(internal=b"")
+        for counter, key in ((self._flows, target), (self._users, shared)):
+            counter[key] += step
+            if not counter[key]:
+                del counter[key]
 
 
 async def run(switch: Switch) -> None:
@@ -139,8 +146,8 @@ async def _follow(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) ->
     """
     targets, awaits_echo, loop = Targets(), False, asyncio.get_running_loop()
 
-    def delete(target: Translation | Backend, last: bool) -> None:
-        if targets.is_gone(target, forget=last) and not writer.is_closing():
+    def delete(target: Target) -> None:
+        if targets.is_stale(target) and not writer.is_closing():
             writer.write(b"".join(_deletions(target)))
 
     writer.write(_message(openflow.HELLO) + _monitors())
@@ -158,30 +165,30 @@ async def _follow(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) ->
             awaits_echo = True
         elif kind == openflow.ECHO_REPLY:
             awaits_echo = False
-            for target, delay in product(targets.take_gone(), _REVALIDATED):
-                loop.call_later(delay, delete, target, delay == _REVALIDATED[-1])
+            for target, delay in product(targets.take_stale(), _REVALIDATED):
+                loop.call_later(delay, delete, target)
 
 
 def _monitors() -> bytes:
-    """Asks for all flows that match ``ct_state=-trk``, with their instructions, and for changes of those for balanced UDP."""
-    everything, additions_and_removals, anywhere, all_tables = 0x1F, 0x06, 0xFFFFFFFF, 0xFF
+    """Asks for all flows that match ``ct_state=-trk``, with their instructions, and for those of balanced UDP, and for each change."""
+    everything, without_instructions, anywhere, all_tables = 0x1F, 0x07, 0xFFFFFFFF, 0xFF
     untracked, balanced = (
         struct.pack("!HBBII", 1, 105 << 1 | 1, 8, 0, 0x20),
         struct.pack("!HBBII", 1, 107 << 1 | 1, 8, _BALANCED, _BALANCED),
     )
     udp = (struct.pack("!HBBHHBBB", _BASIC, 5 << 1, 2, ethertype, _BASIC, 10 << 1, 1, socket.IPPROTO_UDP) for ethertype in (0x0800, 0x86DD))
     request = struct.pack("!HH4x", _FLOW_MONITOR, 0)
-    for number, (flags, match) in enumerate([(everything, untracked), *((additions_and_removals, each + balanced) for each in udp)], 1):
+    for number, (flags, match) in enumerate([(everything, untracked), *((without_instructions, each + balanced) for each in udp)], 1):
         request += struct.pack("!IIIHBB", number, anywhere, anywhere, flags, all_tables, 0) + _property(1, match)
     return _message(_MULTIPART_REQUEST, request)
 
 
-def _deletions(gone: Translation | Backend) -> Iterator[bytes]:
+def _deletions(gone: Target) -> Iterator[bytes]:
     """Of a translation: for connections that went out with the external address, and for those that came in by it."""
     if isinstance(gone, Backend):
         original = _address(_DESTINATION, gone.vip) + _property(_DESTINATION_PORT, gone.vip_port)
         reply = _address(_SOURCE, gone.address) + _property(_SOURCE_PORT, gone.port)
-        yield _deletion({_ORIGINAL: original, _REPLY: reply}, socket.IPPROTO_UDP, _BALANCED)
+        yield _deletion({_ORIGINAL: original, _REPLY: reply}, socket.IPPROTO_UDP, 0 if gone == gone.unbalanced else _BALANCED)
         return
     internal, external = _address(_SOURCE, gone.internal), _address(_DESTINATION, gone.external)
     yield _deletion({_ORIGINAL: internal, _REPLY: external})
@@ -212,6 +219,11 @@ def _fields(match: bytes) -> Iterator[_Field]:
 def _exact(fields: list[_Field], numbers: tuple[int, ...]) -> bytes:
     """Empty if the field has a mask."""
     return next((field.value for field in fields if field.group == _BASIC and field.number in numbers and not field.masked), b"")
+
+
+def _target(match: bytes, instructions: bytes) -> Target | None:
+    fields, action = list(_fields(match)), _SOURCE_NAT.search(instructions)
+    return Translation(_exact(fields, _IP_SOURCE), action[1] or action[2]) if action else _hairpin_backend(fields)
 
 
 def _hairpin_backend(fields: list[_Field]) -> Backend | None:

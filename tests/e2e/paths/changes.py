@@ -1,4 +1,4 @@
-"""Each kind of rule is edited, moved and deleted under TCP connections, and under UDP flows that keep their ports."""
+"""Each kind of rule is edited, moved, deleted and created again under TCP connections, and under UDP flows that keep their ports."""
 
 from __future__ import annotations
 
@@ -8,7 +8,7 @@ from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 from tests.e2e.cluster import Json
 from tests.e2e.paths import model
 from tests.e2e.paths.model import Case
-from tests.e2e.paths.network import CLOSED_PORT, FAR_VLAN, Network, Server
+from tests.e2e.paths.network import CLOSED_PORT, FAR_VLAN, PORT, Network, Server
 from tests.e2e.paths.site import Site
 from tests.e2e.paths.table import BY_NODE, WayIn, WayOut
 
@@ -31,7 +31,10 @@ def faults(site: Site, pairs: Pairs) -> Iterator[tuple[Case, str]]:
     network = site.network
     cases = [case for server, _ in pairs for case in model.cases(site, server) if is_flow(case)]
     rules = {server.name: network.way_in(server, server) for server, _ in pairs}
-    edited = [(server, twin) for server, twin in pairs if network.way_in(server, server, CLOSED_PORT) != rules[server.name]]
+    for server, _ in pairs:
+        if server.target.way_in == WayIn.CLUSTER_IP:  # it comes back with the same addresses
+            rules[server.name][0]["spec"]["clusterIPs"] = [*server.front.values()]
+    edited = [(server, twin) for server, twin in pairs if server.port != PORT]
     site.probes.listen([site.host(vlan).space for vlan in (network.external.vlan, network.second_external.vlan, FAR_VLAN)])
 
     def replace(new: list[Json]) -> None:
@@ -48,17 +51,26 @@ def faults(site: Site, pairs: Pairs) -> Iterator[tuple[Case, str]]:
     def delete() -> None:
         site.cluster.delete_paths([site.path(rule) for some in rules.values() for rule in some])
 
+    def create() -> None:
+        site.cluster.create(*(rule for some in rules.values() for rule in some))
+        site.wait_until_ready(rule for some in rules.values() for rule in some)
+
     first = {server.name: server.pod.name for server, _ in pairs}
     second = first | {server.name: f"{server.pod.name}:{CLOSED_PORT}" for server, _ in edited}
     third = {server.name: twin.pod.name for server, twin in pairs}
     inner = tuple(prefix for subnet in network.subnets.values() if not subnet.vlan for prefix in subnet.prefixes.values())
+    # A node may hear of a new target before another one knows the way of its replies.
+    new_targets = {
+        edit: [f"{address} port {CLOSED_PORT} " for server, _ in edited for address in server.pod.addresses.values()],
+        move: [f"{address} " for _, twin in pairs for address in twin.pod.addresses.values()],
+        create: inner,
+    }
     leaked: list[str] = []
     site.probes.heard()
-    for change, before, after in ((edit, first, second), (move, second, third), (delete, third, {})):
+    for change, before, after in ((edit, first, second), (move, second, third), (delete, third, {}), (create, {}, first)):
         yield from ((case, f"{change.__name__}: {fault}") for case, fault in _under(change, site, cases, before, after))
-        leaked += sorted(f"{change.__name__}: {source}" for source in site.probes.heard() if source.startswith(inner))
-    site.cluster.create(*(rule for some in rules.values() for rule in some))
-    site.read_fronts()
+        sources = (source for source in site.probes.heard() if not source.startswith(tuple(new_targets.get(change, ()))))
+        leaked += sorted(f"{change.__name__}: {source}" for source in sources if source.startswith(inner))
     assert not leaked, "\n".join(["inner addresses on the wire:", *leaked])
 
 
@@ -73,14 +85,14 @@ def _under(
     flows = dict(zip(site.probes.start_flows([case.request for case in cases]), cases, strict=True))
 
     def before_change(name: str, case: Case, receivers: Collection[str]) -> str:
-        return "" if before[name] in receivers else "no flow before"
+        return "" if not before or before[name] in receivers else "no flow before"
 
     def after_change(name: str, case: Case, receivers: Collection[str]) -> str:
         is_udp = case.request.protocol == "udp"
         if case.way in BY_NODE and not after:
             return ""  # kube-proxy keeps the connections of a deleted Service: kubernetes/kubernetes#141371
         may_go_on = not is_udp and (case.way in SERVICES or (case.way == WayIn.DNAT and case.peer in model.PODS_OF_ITS_VPC))
-        if before[name] != after.get(name) and before[name] in receivers and not may_go_on:
+        if before.get(name) != after.get(name) and before.get(name) in receivers and not may_go_on:
             return "the old target still gets it"
         return "the new target does not get it" if is_udp and after and after[name] not in receivers else ""
 

@@ -12,6 +12,7 @@ import ctypes
 import fcntl
 import json
 import os
+import resource
 import socket
 import struct
 import subprocess
@@ -223,6 +224,7 @@ class Probe:
 
 
 async def main() -> None:
+    resource.setrlimit(resource.RLIMIT_NOFILE, (resource.getrlimit(resource.RLIMIT_NOFILE)[1],) * 2)
     probe = Probe()
     while line := await asyncio.to_thread(sys.stdin.readline):
         method, *arguments = json.loads(line)
