@@ -33,7 +33,7 @@ def faults(site: Site, pairs: Pairs) -> Iterator[tuple[Case, str]]:
     rules = {server.name: network.way_in(server, server) for server, _ in pairs}
     for server, _ in pairs:
         if server.target.way_in == WayIn.CLUSTER_IP:  # it comes back with the same addresses
-            rules[server.name][0]["spec"]["clusterIPs"] = [*server.front.values()]
+            rules[server.name][0]["spec"] |= {"clusterIP": next(iter(server.front.values())), "clusterIPs": [*server.front.values()]}
     edited = [(server, twin) for server, twin in pairs if server.port != PORT]
     site.probes.listen([site.host(vlan).space for vlan in (network.external.vlan, network.second_external.vlan, FAR_VLAN)])
 
@@ -53,7 +53,7 @@ def faults(site: Site, pairs: Pairs) -> Iterator[tuple[Case, str]]:
 
     def create() -> None:
         site.cluster.create(*(rule for some in rules.values() for rule in some))
-        site.wait_until_ready(rule for some in rules.values() for rule in some)
+        site.wait_until_ready([rule for some in rules.values() for rule in some])
 
     first = {server.name: server.pod.name for server, _ in pairs}
     second = first | {server.name: f"{server.pod.name}:{CLOSED_PORT}" for server, _ in edited}
@@ -94,7 +94,7 @@ def _under(
         may_go_on = not is_udp and (case.way in SERVICES or (case.way == WayIn.DNAT and case.peer in model.PODS_OF_ITS_VPC))
         if before.get(name) != after.get(name) and before.get(name) in receivers and not may_go_on:
             return "the old target still gets it"
-        return "the new target does not get it" if is_udp and after and after[name] not in receivers else ""
+        return "the new target does not get it" if (is_udp or not before) and after and after[name] not in receivers else ""
 
     try:
         yield from _lasting(before_change, site, flows)

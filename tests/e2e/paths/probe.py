@@ -12,7 +12,6 @@ import ctypes
 import fcntl
 import json
 import os
-import resource
 import socket
 import struct
 import subprocess
@@ -127,7 +126,7 @@ class Probe:
 
     async def on_stream(self, name: str, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         with suppress(OSError, asyncio.IncompleteReadError):
-            while token := await reader.readexactly(TOKEN):
+            while (token := await reader.readexactly(TOKEN)) and not writer.is_closing():
                 self.record(name, token, writer.get_extra_info("peername")[0])
                 writer.write(token)
         writer.close()
@@ -187,7 +186,8 @@ class Probe:
                 with suppress(OSError), self.socket_for(space, address, protocol) as sock:
                     if source:
                         sock.bind((source, 0))
-                    await asyncio.wait_for(self.loop.sock_connect(sock, (address, port)), TIMEOUT)
+                    async with asyncio.timeout(TIMEOUT):
+                        await self.loop.sock_connect(sock, (address, port))
                     while True:
                         with suppress(OSError):
                             sock.send(token.encode())
@@ -224,7 +224,6 @@ class Probe:
 
 
 async def main() -> None:
-    resource.setrlimit(resource.RLIMIT_NOFILE, (resource.getrlimit(resource.RLIMIT_NOFILE)[1],) * 2)
     probe = Probe()
     while line := await asyncio.to_thread(sys.stdin.readline):
         method, *arguments = json.loads(line)
