@@ -188,7 +188,7 @@ def _deletions(gone: Target) -> Iterator[bytes]:
     if isinstance(gone, Backend):
         original = _address(_DESTINATION, gone.vip) + _property(_DESTINATION_PORT, gone.vip_port)
         reply = _address(_SOURCE, gone.address) + _property(_SOURCE_PORT, gone.port)
-        yield _deletion({_ORIGINAL: original, _REPLY: reply}, socket.IPPROTO_UDP, 0 if gone == gone.unbalanced else _BALANCED)
+        yield _deletion({_ORIGINAL: original, _REPLY: reply}, socket.IPPROTO_UDP, balanced_too=True)
         return
     internal, external = _address(_SOURCE, gone.internal), _address(_DESTINATION, gone.external)
     yield _deletion({_ORIGINAL: internal, _REPLY: external})
@@ -196,10 +196,11 @@ def _deletions(gone: Target) -> Iterator[bytes]:
         yield _deletion({_REPLY: internal, _ORIGINAL: external})
 
 
-def _deletion(tuples: dict[int, bytes], protocol: int = 0, mark: int = 0) -> bytes:
+def _deletion(tuples: dict[int, bytes], protocol: int = 0, *, balanced_too: bool = False) -> bytes:
     properties = b"".join(_property(direction, bytes(4) + ends) for direction, ends in tuples.items() if ends)
-    marked = _property(_MARK, struct.pack("!I", mark)) + _property(_MARK_MASK, struct.pack("!I", _BALANCED))
-    return _message(_EXPERIMENTER, struct.pack("!IIB7x", _NICIRA, _CT_FLUSH, protocol) + properties + marked)
+    if not balanced_too:
+        properties += _property(_MARK, struct.pack("!I", 0)) + _property(_MARK_MASK, struct.pack("!I", _BALANCED))
+    return _message(_EXPERIMENTER, struct.pack("!IIB7x", _NICIRA, _CT_FLUSH, protocol) + properties)
 
 
 class _Field(NamedTuple):

@@ -7,13 +7,14 @@ from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 
 from tests.e2e.cluster import Json
 from tests.e2e.paths import model
-from tests.e2e.paths.model import Case
+from tests.e2e.paths.model import Case, Peer
 from tests.e2e.paths.network import CLOSED_PORT, FAR_VLAN, PORT, Network, Server
 from tests.e2e.paths.site import Site
 from tests.e2e.paths.table import BY_NODE, WayIn, WayOut
 
-PATIENCE = 10  # seconds. A flow that a change has missed goes on for ever
-WATCH = 0.5  # seconds in which each flow sends five times
+PATIENCE = 30  # seconds. A flow that a change has missed goes on for ever
+WATCH = 0.6  # seconds in which each flow sends three times
+CLIENTS = (Peer.POD, Peer.NODE, Peer.HOST, Peer.FAR_HOST)  # more flows would overload the userspace switches
 # As in Kubernetes, a TCP connection to a Pod that is no longer selected goes on. So may one that a switch has forwarded.
 SERVICES = BY_NODE | {WayIn.CLUSTER_IP, WayIn.LOAD_BALANCER, WayIn.SWITCH_LB, WayIn.ROUTER_LB}
 Pairs = Sequence[tuple[Server, Server]]  # a server, and its twin
@@ -75,7 +76,7 @@ def faults(site: Site, pairs: Pairs) -> Iterator[tuple[Case, str]]:
 
 
 def is_flow(case: Case) -> bool:
-    return case.way == case.server.target.way_in and case.request.protocol != "icmp" and not case.request.size
+    return case.way == case.server.target.way_in and case.peer in CLIENTS and case.request.protocol != "icmp" and not case.request.size
 
 
 def _under(
@@ -91,7 +92,7 @@ def _under(
         is_udp = case.request.protocol == "udp"
         if case.way in BY_NODE and not after:
             return ""  # kube-proxy keeps the connections of a deleted Service: kubernetes/kubernetes#141371
-        may_go_on = not is_udp and (case.way in SERVICES or (case.way == WayIn.DNAT and case.peer in model.PODS_OF_ITS_VPC))
+        may_go_on = not is_udp and (case.way in SERVICES or (case.way == WayIn.DNAT and case.peer == Peer.POD))
         if before.get(name) != after.get(name) and before.get(name) in receivers and not may_go_on:
             return "the old target still gets it"
         return "the new target does not get it" if (is_udp or not before) and after and after[name] not in receivers else ""

@@ -23,7 +23,7 @@ from pathlib import Path
 TOKEN = 16  # bytes
 ATTEMPTS, TIMEOUT = 3, 2.0  # the first packets may be spent on ARP and on learning the path's MTU
 AT_ONCE = 60
-INTERVAL = 0.1  # of flows
+INTERVAL = 0.2  # of flows
 CLONE_NEWNET, SIOCGIFHWADDR, ETH_P_ALL = 0x40000000, 0x8927, 3
 LIBC = ctypes.CDLL(None, use_errno=True)
 HOME = os.open("/proc/self/ns/net", os.O_RDONLY)
