@@ -22,10 +22,11 @@ from tests.thorough import on_demand
 
 BATCHES = 3  # of triples, so that the nodes have room for their Pods
 ROUNDS = 6  # of six seconds each at least: time for rules and health checks to reach all nodes
+pytestmark = on_demand
 Batch = tuple[Site, changes.Pairs]
 
 
-@pytest.fixture(scope="module", params=["pairs", *(pytest.param(f"triples-{number}", marks=on_demand) for number in range(BATCHES))])
+@pytest.fixture(scope="module", params=["pairs", *(f"triples-{number}" for number in range(BATCHES))])
 def batch(cluster: Cluster, request: pytest.FixtureRequest) -> Iterator[Batch]:
     pods = covering(2) if request.param == "pairs" else covering(3)[int(request.param[-1]) :: BATCHES]
     network = Network([target for targets in pods for target in targets], cluster.families, cluster.plan.nodes)
