@@ -41,7 +41,8 @@ def against_leaks(gateway: Gateway, view: View, cluster: ClusterConfig) -> Itera
     guard = Guard("natgateway", gateway.spec.external_subnet, external_ports(gateway.spec.vpc, view, cluster))
     for rule, mapping in rules_of_gateway(gateway.name, view) if guard.ports else ():
         if not isinstance(rule, IptablesSnatRule):
-            yield from guard.after(rule.metadata.uid, mapping.internal, mapping.protocol, mapping.internal_port)
+            front = f"{mapping.eip} {mapping.external_port}"
+            yield from guard.after(front, mapping.internal, mapping.protocol, mapping.internal_port)
 
 
 def _marks(gateway: Gateway, mac: str, targets: Collection[str], view: View) -> Iterator[Row]:
