@@ -267,6 +267,19 @@ async def test_no_inner_address_leaves_when_a_rule_goes(site: Site) -> None:
     assert await site.ask("far", inner) == seen("whole", FAR), "routed without NAT"
 
 
+async def test_a_udp_flow_that_began_before_its_rule_reaches_the_target(site: Site) -> None:
+    live, front = site.live, outside("external", 151)
+    await live.apply(
+        manifest("Vpc", "blue", enableExternal=True), manifest("Subnet", "inside", vpc="blue", cidrBlock="10.66.0.0/24,fd00:66::/64")
+    )
+    await site.start("inside", 66, client=5, dns=6)
+    await live.apply(address("other", "external", 150), address("port", "external", 151), forward("other", "dns.d", 54))  # now it tracks
+    flows = [await site.flow("client", one, 53) for one in front]
+    assert not any([await answer_to(flow, 1) for flow in flows])
+    await live.apply(forward("port", "dns.d", 53))
+    assert [await answer_to(flow, 20) for flow in flows] == seen("dns", ("10.66.0.5", "fd00:66::5"))
+
+
 async def test_pods_of_the_default_vpc_answer_hosts_nodes_and_pods(site: Site) -> None:
     live, fip, port = site.live, outside("external", 150), outside("public", 152)
     await live.apply(
