@@ -6,6 +6,7 @@ here, because nft merges networks and normalizes rules.
 
 from __future__ import annotations
 
+import re
 import subprocess
 from collections.abc import Iterable
 
@@ -17,6 +18,7 @@ TABLE = "ovnloom"
 # Nodes, firewalld and the image of kube-proxy may have that version.
 _KEYS = {4: "ip saddr", 6: "ip6 saddr"}
 _LIST = ("list", "table", "inet", TABLE)
+_FROM_PACKETS = re.compile(r"(?<=\ttimeout 1d\n)\s*elements = \{[^}]*\}\n|\s*# count \d+")
 
 
 class NftError(OSError):
@@ -34,7 +36,8 @@ def render(values: Iterable[NftSet | NftRule]) -> str:
         raise ValueError(f"there is no chain {', '.join(sorted(unknown))}; use one of {', '.join(CHAINS)}")
     lines = []
     for nft_set in sorted((v for v in values if isinstance(v, NftSet)), key=lambda s: s.name):
-        lines += [f"\tset {nft_set.name} {{", f"\t\ttypeof {_KEYS[nft_set.family]}", "\t\tflags interval", "\t\tauto-merge"]
+        options = ("size 65535", "flags dynamic,timeout", "timeout 1d") if nft_set.fields else ("flags interval", "auto-merge")
+        lines += [f"\tset {nft_set.name} {{", f"\t\ttypeof {nft_set.fields or _KEYS[nft_set.family]}", *(f"\t\t{one}" for one in options)]
         if nft_set.networks:
             lines.append(f"\t\telements = {{ {', '.join(map(str, blocks(nft_set)))} }}")
         lines.append("\t}")
@@ -55,11 +58,11 @@ async def printed(text: str) -> str:
 
 
 async def current_table() -> str:
-    """Our present table as nft prints it; ``""`` if there is none."""
+    """Our present table as nft prints it, without the elements that packets have added; ``""`` if there is none."""
 
     def read() -> str:
         try:
-            return run(*_LIST)
+            return _FROM_PACKETS.sub("", run(*_LIST))
         except NftError as error:
             if "No such file" in str(error):
                 return ""

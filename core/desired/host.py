@@ -113,11 +113,15 @@ class NftSet:
     """A set of networks and addresses, which rules use as ``@name``. *family* is 4 or 6.
 
     If it is returned several times, by ``node_state``, for several pods, or by several plugins, it has the networks of all.
+
+    With *fields*, such as ``"ip saddr . tcp sport"``, rules fill it from packets instead (``update @name { … }``). It then keeps up to
+    65,535 elements for a day, or until the table changes.
     """
 
     name: str
     family: int
     networks: frozenset[str] = frozenset()
+    fields: str = ""
 
     @property
     def key(self) -> str:
@@ -372,6 +376,8 @@ def _checked(value: HostState) -> HostState:
     except msgspec.ValidationError as error:
         raise ValueError(f"{value.key}: {error}") from None
     match decoded:
+        case NftSet(name, _, networks, fields) if networks and fields:
+            raise ValueError(f"the set {name} has both networks and fields; give it one of them")
         case NftSet():
             blocks(decoded)
         case NftRule(chain) if chain not in CHAINS:
@@ -428,7 +434,7 @@ def merge(contributions: Iterable[tuple[str, Iterable[HostState]]]) -> tuple[dic
 
 def _merged_pair(first: HostState, other: HostState) -> HostState | None:
     """Both in one value, if several plugins may return it: sets, and mirrors with the same output."""
-    if isinstance(first, NftSet) and isinstance(other, NftSet) and first.family == other.family:
+    if isinstance(first, NftSet) and isinstance(other, NftSet) and (first.family, first.fields) == (other.family, other.fields):
         return replace(first, networks=first.networks | other.networks)
     if isinstance(first, OvsMirror) and isinstance(other, OvsMirror) and (first.bridge, first.output) == (other.bridge, other.output):
         return replace(first, ports=first.ports | other.ports, every_port=first.every_port or other.every_port)

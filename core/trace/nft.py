@@ -52,11 +52,13 @@ def action_of(rule: str, packet: Passing, sets: Mapping[str, Sequence[Network]],
         while words:
             if words[0] in ("snat", "dnat") and _FAMILIES.get(words[1]) not in (None, packet.flow.src.version):
                 return None
+            if words[0] == "update" and len(words) == 3:  # of a set, without a verdict
+                return None
             if action := _action(words, packet.flow):
                 return action
             if (test := _selector(words, packet, sets, local)) is None:
                 return None
-            negated = words[0] == "!="
+            negated = words[0] in ("!=", "!")
             values = words[negated].strip("{}").replace(",", " ").split()
             del words[: negated + 1]
             if any(test(value.strip('"')) for value in values) == negated:
@@ -111,6 +113,8 @@ def _selector(
                 return None
             number = flow.source_port if end == "sport" else flow.port
             return lambda value: int(value.partition("-")[0]) <= number <= int(value.rpartition("-")[2])
+        case "tcp", "flags":  # a trace follows the handshake
+            return "syn".__eq__ if flow.protocol == "tcp" else None
         case "meta", "l4proto":
             return lambda value: value.replace("ipv6-icmp", "icmp").replace("icmpv6", "icmp") == flow.protocol
         case "meta", "nfproto":

@@ -88,6 +88,26 @@ class SubnetAgent(Plugin):
                 yield NftSet(f"outgoing{version}", version, outgoing)
                 rule = f"{word} saddr @outgoing{version} {word} daddr != @subnets{version} masquerade fully-random"
                 yield NftRule("postrouting", OUTGOING, rule)
+                always = frozenset(block for block, spec in every if spec.nat_outgoing and not spec.nat_outgoing_policy_rules)
+                yield from _untracked_tcp(version, word, always)
+
+
+def _untracked_tcp(version: int, word: str, masqueraded: frozenset[str]) -> Iterator[HostState]:
+    """For TCP segments of pods whose connection this node does not know.
+
+    A SYN-ACK answers a host that is routed in through another node, so the rest of that connection is not masqueraded either. Any other
+    FIN or RST has outlived its connection, and would leave with the pod's address.
+    """
+    ends, routed = f"{word} saddr . tcp sport . {word} daddr", f"routed_in{version}"
+    leaving = f"{word} daddr != @subnets{version}"
+    yield NftSet(routed, version, fields=ends)
+    yield NftSet(f"masqueraded{version}", version, masqueraded)
+    for rule in (
+        f"tcp flags syn {word} saddr @outgoing{version} {leaving} update @{routed} {{ {ends} }}",
+        f"tcp flags fin,rst {word} saddr @masqueraded{version} {leaving} {ends} != @{routed} drop",
+    ):
+        yield NftRule("forward", OUTGOING, f"ct state invalid {rule}")
+    yield NftRule("postrouting", OTHER_CLUSTERS, f"tcp flags ! syn {ends} @{routed} accept")
 
 
 def _services_on_vlans(subnets: Iterable[Subnet], router: str) -> Iterator[HostState]:

@@ -74,7 +74,7 @@ async def test_the_sets_of_the_released_agent_are_replaced_by_harmless_ones(a_no
         assert bed.agent.host.firewall_writes == 1
     sh(hosts_nft, "--json", "list", "ruleset")
     sh(hosts_nft, "add table inet mine; add chain inet mine input; add rule inet mine input tcp dport 22 accept")
-    assert {"nodes4", "nodes6", "subnets4"} <= dict(sets_in_the_kernel()).keys()
+    assert {"nodes4", "nodes6", "subnets4", "routed_in4"} <= dict(sets_in_the_kernel()).keys()
     assert fatal_sets() == []
 
 

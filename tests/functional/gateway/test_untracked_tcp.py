@@ -1,0 +1,49 @@
+"""TCP segments of a pod in a Subnet with ``natOutgoing``, on a node that does not know their connection."""
+
+from __future__ import annotations
+
+import asyncio
+import socket
+import struct
+from contextlib import suppress
+from functools import partial
+
+import pytest
+
+from ovnloom.agent import netns, nft
+from tests.agent.conftest import Bed, a_node, bed
+from tests.functional.gateway.live import OUTSIDE, live_cluster
+from tests.functional.gateway.test_packets import MASQUERADED, member, subnet
+
+__all__ = ["a_node", "bed"]
+pytestmark = [pytest.mark.node, pytest.mark.ovn]
+FIN, SYN, RST, ACK = 0x01, 0x02, 0x04, 0x10
+
+
+async def raw_tcp(path: str) -> socket.socket:
+    with netns.opened(path) as space:
+        raw = await netns.inside(space, partial(socket.socket, socket.AF_INET6, socket.SOCK_RAW | socket.SOCK_NONBLOCK, socket.IPPROTO_TCP))
+    raw.setsockopt(socket.IPPROTO_IPV6, socket.IPV6_CHECKSUM, 16)
+    return raw
+
+
+async def test_only_replies_to_a_routed_host_keep_the_pods_address(bed: Bed) -> None:
+    async with live_cluster(bed) as live:
+        await live.apply(subnet("web", 23, natOutgoing=True), member("one", "web"))
+        table, own = await nft.current_table(), live.address("one", 6)
+        with await raw_tcp(live.spaces["one"]) as pod, await raw_tcp(live.outside) as host:
+
+            async def seen_as(port: int, flags: int, tries: int = 20) -> str:
+                for _ in range(tries):
+                    pod.sendto(struct.pack("!HHIIBBH4x", port, port, 1, 1, 5 << 4, flags, 1000), (OUTSIDE[1], 0))
+                    with suppress(TimeoutError):
+                        while True:
+                            segment, sender = await asyncio.wait_for(asyncio.get_running_loop().sock_recvfrom(host, 99), 0.5)
+                            if struct.unpack_from("!2xH9xB", segment) == (port, flags):
+                                return str(sender[0])
+                return ""
+
+            assert await seen_as(81, ACK) == MASQUERADED[1], "so that the host resets it"
+            assert [await seen_as(82, flags, 2) for flags in (FIN | ACK, RST)] == ["", ""]
+            assert [await seen_as(83, flags) for flags in (SYN | ACK, FIN | ACK, ACK)] == [own] * 3
+        assert await nft.current_table() == table, "the agent would write it again"
