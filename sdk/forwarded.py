@@ -1,5 +1,5 @@
-"""For a plugin that forwards ports of external addresses to pods: which clients get no reply. List ``SUBNETS_BY_BALANCING`` in
-``resource_kinds``.
+"""For a plugin that forwards ports of external addresses to pods: which clients get no reply. List ``SUBNETS_BY_BALANCING``,
+``NODES_BY_DATAPATH`` and ``VPCS`` in ``resource_kinds``.
 
 A router recognizes a reply only by its source, so all replies from one port of a pod leave through one external Subnet. In a Vpc with
 several of them, each object notes on the pod's switch port what it forwards. So objects of different plugins find each other.
@@ -14,12 +14,12 @@ from typing import NamedTuple
 from ovnloom.core import net
 from ovnloom.core.config import ClusterConfig
 from ovnloom.core.desired.values import MapEntries, RowKey
-from ovnloom.core.kube.kinds import PODS, SUBNETS, Subnet
-from ovnloom.core.names import in_ovn
+from ovnloom.core.kube.kinds import NODES, PODS, SUBNETS, VPCS, Node, Subnet
+from ovnloom.core.names import POD_MTU, USERSPACE_DATAPATH, in_ovn
 from ovnloom.core.view import View
 from ovnloom.sdk.translated import external_ports
 
-__all__ = ["SUBNETS_BY_BALANCING", "Forwarded", "Rival", "notes", "rivals", "unserved_pods"]
+__all__ = ["NODES_BY_DATAPATH", "SUBNETS_BY_BALANCING", "Forwarded", "Rival", "lost_in_userspace", "notes", "rivals", "unserved_pods"]
 
 _NOTE = "ovnloom-forwarded"  # begins the keys in ``external_ids``
 _MAX_NAMED = 3  # Subnets in a message
@@ -29,6 +29,11 @@ def _vpc_without_balancing(subnet: Subnet) -> list[str]:
     return [subnet.spec.vpc] if subnet.spec.enable_lb is False and subnet.on_router and in_ovn(subnet.spec.provider) else []
 
 
+def _datapath(node: Node) -> list[str]:
+    return ["userspace"] if node.metadata.annotations.get(USERSPACE_DATAPATH) == "true" else []
+
+
+NODES_BY_DATAPATH = replace(NODES, indexes={**NODES.indexes, "datapath": _datapath})
 SUBNETS_BY_BALANCING = replace(SUBNETS, indexes={**SUBNETS.indexes, "without balancing, in": _vpc_without_balancing})
 
 
@@ -80,6 +85,20 @@ def unserved_pods(vpc: str, view: View, cluster: ClusterConfig) -> Iterator[str]
     if names:
         listed = ", ".join(names[:_MAX_NAMED]) + (" and others" if len(names) > _MAX_NAMED else "")
         yield f"Pods in Subnet {listed} may get no reply at this address, because of spec.enableLb: false; set that to true"
+
+
+def lost_in_userspace(vpc: str, view: View, *, balanced: bool, udp: bool) -> Iterator[str]:
+    """Messages about what Pods lose at an external address of *vpc*, if nodes have that datapath. *balanced*: it forwards single ports."""
+    if (node := next(view.scan(NODES_BY_DATAPATH, "datapath", "userspace"), None)) is None:
+        return
+    # The router's external port has the smallest MTU of the Vpc, and that datapath fails to translate the ICMP error which names it.
+    sizes = [subnet.spec.mtu for subnet in view.select(SUBNETS, "vpc", vpc) if subnet.spec.mtu] if udp else []
+    usual = node.metadata.annotations.get(POD_MTU, "")
+    if sizes and usual.isdecimal() and min(sizes) < int(usual[:6]):
+        yield f"on the userspace datapath, Pods may lose UDP packets above {min(sizes)} bytes at this address, the smallest mtu in this Vpc"
+    # It recirculates a packet at most eight times, which is too few for the NAT of two routers and a load balancer.
+    if balanced and any(other.spec.enable_external for other in view.list(VPCS) if other.metadata.name != vpc):
+        yield "on the userspace datapath, Pods behind the NAT of another Vpc with the same gateway node may get no reply; use an OvnFip"
 
 
 def _on_ports(forwarded: Forwarded, view: View, cluster: ClusterConfig) -> Iterable[tuple[RowKey, str, int]]:

@@ -3,6 +3,9 @@
 The router then forgets its connections, and takes what their pods still send for traffic that the Vpc routes without NAT. Nothing in such a
 packet tells the two apart. So the external switch drops what a former target sends with its own address, for a few seconds. It goes on
 dropping TCP for as long as a pod repeats a segment, but only from sources that are not routed without NAT there.
+
+Nodes hear of a change at different moments, so a target's node may send replies by the Vpc's routes while the gateway node translates the
+requests. The router's other external ports drop these for as long as the translation exists.
 """
 
 from __future__ import annotations
@@ -25,10 +28,13 @@ _PRIORITY = reserve_priority("ACL", 31510, "inner addresses that NAT has missed"
 
 
 class ExternalPort(NamedTuple):
-    """The port *name* by which the switch of the external *subnet* reaches a router."""
+    """The port *name* by which the switch of the external *subnet* reaches a router. *interconnected*: Pods of the Vpc talk to those of
+    the Subnet with their own addresses.
+    """
 
     subnet: str
     name: str
+    interconnected: bool = False
 
     def not_routed(self, family: int) -> Row:
         """The address set of the sources that open no connections with their own addresses here. The plugin ``nat`` owns and fills it."""
@@ -40,7 +46,11 @@ def external_ports(vpc: str, view: View, cluster: ClusterConfig) -> list[Externa
     found = view.get(VPCS, vpc)
     names = dict.fromkeys((cluster.external_subnet, *found.spec.extra_external_subnets)) if found else ()
     pairs = {name: view.vpc_ports(vpc, name) for name in names}
-    return [ExternalPort(name, peer) for name, (port, peer) in pairs.items() if (lease := view.lease(port)) and lease.subnet == name]
+    return [
+        ExternalPort(name, peer, bool((subnet := view.applied_subnet(name)) and subnet.on_router))
+        for name, (port, peer) in pairs.items()
+        if (lease := view.lease(port)) and lease.subnet == name
+    ]
 
 
 class Guard(NamedTuple):
@@ -57,6 +67,13 @@ class Guard(NamedTuple):
             yield Tombstone(front, _SECONDS, rows, elements)
         for rows, elements in self._drops(self._own, targets, match or "tcp", not_routed=True) if protocol in ("", "tcp") else ():
             yield Tombstone(front, _TCP_GIVES_UP, rows, elements)
+
+    def elsewhere(self, targets: Collection[str], protocol: str = "", port: int = 0) -> Iterator[Row | SetElement]:
+        """Return these beside policies that send all replies of *targets*, or of their *port*, to the Subnet."""
+        others = [other for other in self.ports if other.subnet != self.subnet and not other.interconnected]
+        for rows, elements in self._drops(others, targets, f"{protocol}.src == {port}" if protocol else "", not_routed=True):
+            yield from rows
+            yield from elements
 
     def always(self, target: str) -> Iterator[Row | SetElement]:
         """For an address whose every packet is translated. NAT skips what connection tracking finds invalid, such as a late reset."""

@@ -8,10 +8,9 @@ from ovnloom.plugins.nat import load_balancer
 from ovnloom.plugins.nat.decision import Translation, with_same_target
 from ovnloom.plugins.nat.placement import placement_of
 from ovnloom.plugins.nat.policies import ways_of
-from ovnloom.plugins.nat.routing import ROUTING_VPCS
 from ovnloom.plugins.nat.rules import OVN_DNAT_RULES, OVN_FIPS, OvnDnatRule, OvnFip, OvnSnatRule, RouterLBRule, kind_and_name
-from ovnloom.sdk import NODES, PODS, SUBNETS, ClusterConfig, Node, View
-from ovnloom.sdk.forwarded import Forwarded, Rival, rivals, unserved_pods
+from ovnloom.sdk import NODES, PODS, ClusterConfig, Node, View
+from ovnloom.sdk.forwarded import Forwarded, Rival, lost_in_userspace, rivals, unserved_pods
 from ovnloom.sdk.names import POD_MTU, USERSPACE_DATAPATH
 
 
@@ -53,13 +52,12 @@ def _limits(translation: Translation, view: View, cluster: ClusterConfig) -> Ite
         yield "the target is the Vip of a SwitchLBRule, so only its ports are forwarded, and ping gets no reply"
     if (isinstance(rule, RouterLBRule) or target.switch_rules) and translation.vpc == cluster.router:
         yield "nodes get no reply at this address; a Service of the type LoadBalancer serves them, too"
-    if isinstance(rule, OvnFip) or (isinstance(rule, OvnDnatRule) and rule.protocol == "udp"):
-        yield from _lost_datagrams(translation, view, cluster)
-    # That datapath recirculates a packet at most eight times, which is too few for the NAT of two routers and a load balancer.
-    if (isinstance(rule, OvnDnatRule | RouterLBRule) or target.switch_rules) and _in_userspace(translation, view):
-        others = (vpc for vpc in view.list(ROUTING_VPCS) if vpc.metadata.name != translation.vpc)
-        if any(vpc.spec.enable_external for vpc in others):
-            yield "on the userspace datapath, Pods behind the NAT of another Vpc with the same gateway node may get no reply; use an OvnFip"
+    if isinstance(rule, OvnFip):
+        yield from _lost_datagrams(rule, translation, view, cluster)
+    if not isinstance(rule, OvnSnatRule):
+        whole = isinstance(rule, OvnFip) and not target.switch_rules
+        udp = whole or any(protocol == "udp" for protocol, _, _ in forwarded_ports(translation, view).sockets)
+        yield from lost_in_userspace(translation.vpc, view, balanced=not whole, udp=udp)
 
 
 def _node_of(translation: Translation, view: View) -> Node | None:
@@ -67,11 +65,6 @@ def _node_of(translation: Translation, view: View) -> Node | None:
     lease = translation.target.lease
     pod = view.get(PODS, lease.owner.name, lease.owner.namespace) if lease and lease.owner.resource == PODS.resource else None
     return view.get(NODES, pod.spec.node_name) if pod else None
-
-
-def _in_userspace(translation: Translation, view: View) -> bool:
-    nodes = [node] if (node := _node_of(translation, view)) else view.list(NODES)
-    return any(node.metadata.annotations.get(USERSPACE_DATAPATH) == "true" for node in nodes)
 
 
 def _shared_ports(translation: Translation, view: View, cluster: ClusterConfig) -> Iterator[str]:
@@ -88,23 +81,18 @@ def _shared_ports(translation: Translation, view: View, cluster: ClusterConfig) 
         yield f"replies from port {winner.port} leave through Subnet {winner.subnet}, because of {winner.by}; forward to another port there"
 
 
-def _lost_datagrams(translation: Translation, view: View, cluster: ClusterConfig) -> Iterator[str]:
+def _lost_datagrams(rule: OvnFip, translation: Translation, view: View, cluster: ClusterConfig) -> Iterator[str]:
     """Which UDP datagrams above the MTU do not reach the Pod."""
-    rule, subnet, node = translation.rule, translation.target.subnet, _node_of(translation, view)
+    subnet, node = translation.target.subnet, _node_of(translation, view)
     if node is None:
         return
-    userspace, usual = _in_userspace(translation, view), node.metadata.annotations.get(POD_MTU, "")
+    userspace, usual = node.metadata.annotations.get(USERSPACE_DATAPATH) == "true", node.metadata.annotations.get(POD_MTU, "")
     ipv4 = any(":" not in external_ip for external_ip, _ in translation.pairs)
     # To change an address without connection tracking, that datapath updates a checksum in every fragment, where most have data.
-    if userspace and ipv4 and isinstance(rule, OvnFip) and placement_of(rule, translation, view, cluster).mac:
+    if userspace and ipv4 and placement_of(rule, translation, view, cluster).mac:
         yield "on the userspace datapath, IPv4 fragments do not pass a distributed rule; for UDP above the MTU, set spec.type: centralized"
-    if not (usual.isdecimal() and len(usual) < 6):
-        return
-    # The router's external port has the smallest MTU of the Vpc, and that datapath fails to translate the ICMP error which names it.
-    sizes = [other.spec.mtu for other in view.select(SUBNETS, "vpc", translation.vpc) if other.spec.mtu] if userspace else []
-    if sizes and min(sizes) < int(usual):
-        yield f"on the userspace datapath, Pods may lose UDP packets above {min(sizes)} bytes at this address, the smallest mtu in this Vpc"
-    elif isinstance(rule, OvnFip) and translation.vpc != cluster.router and subnet and 0 < (subnet.spec.mtu or 0) < int(usual):
+    is_smaller = subnet and usual.isdecimal() and 0 < (subnet.spec.mtu or 0) < int(usual[:6])
+    if subnet and is_smaller and not userspace and translation.vpc != cluster.router:
         # OVN sends no ICMP error for a packet that has turned around at the external port.
         loss = f"lose UDP packets above {subnet.spec.mtu} bytes at this address; send them to the Pod's own"
         yield f"Pods in other Subnets of Vpc {translation.vpc} {loss}"

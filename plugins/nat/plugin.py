@@ -27,7 +27,6 @@ from ovnloom.plugins.nat.switch_lb_rules import SWITCH_LB_RULES
 from ovnloom.plugins.nat.targets import VIPS, MissingDependency, used_before_deletion
 from ovnloom.sdk import (
     IPS,
-    NODES,
     PODS,
     AddressRequest,
     Annotations,
@@ -51,7 +50,7 @@ from ovnloom.sdk import (
     key_of,
     with_recorded_addresses,
 )
-from ovnloom.sdk.forwarded import SUBNETS_BY_BALANCING, notes
+from ovnloom.sdk.forwarded import NODES_BY_DATAPATH, SUBNETS_BY_BALANCING, notes
 from ovnloom.sdk.names import ANNOTATION, APPLIED_SPEC
 from ovnloom.sdk.uplinks import VLANS
 
@@ -78,7 +77,7 @@ class NatPlugin(Plugin):
             VLANS,
             VIPS,
             SWITCH_LB_RULES,
-            NODES,
+            NODES_BY_DATAPATH,
             PODS,
             IPS,
             *only_read,

@@ -239,7 +239,7 @@ GATEWAYS: Kind[VpcNatGateway] = Kind(
     "VpcNatGateway",
     VpcNatGateway,
     namespaced=False,
-    indexes={"qos": lambda gateway: _named(gateway.status.qos_policy)},
+    indexes={"qos": lambda gateway: _named(gateway.status.qos_policy), "vpc": lambda gateway: _named(gateway.spec.vpc)},
     invalid_reason="ValidateVpcNatGatewayFailed",
     ready_reason=READY_REASON,
     crd=Crd(

@@ -209,7 +209,7 @@ class NatGatewayPlugin(Plugin):
         yield from rows.policies(gateway, pods[0] if pods else None, view)
         yield from rows.external_subnet_policies(gateway, pods[0] if pods else None, view)
         yield from replies.past_the_gateway(gateway, view, self.cluster)
-        yield from replies.through_the_gateway(gateway, pods, view)
+        yield from replies.through_the_gateway(gateway, pods, view, self.cluster)
         yield from replies.against_leaks(gateway, view, self.cluster)
         yield from rows.monitor(gateway, pods, view) if spec.replicated else ()
 

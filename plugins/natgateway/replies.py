@@ -6,7 +6,7 @@ from collections.abc import Collection, Iterator, Mapping, Sequence
 
 from ovnloom.plugins.natgateway.entries import ROUTED_REQUEST_TTL
 from ovnloom.plugins.natgateway.gateways import Gateway
-from ovnloom.plugins.natgateway.model import family_of
+from ovnloom.plugins.natgateway.model import GATEWAYS, family_of
 from ovnloom.plugins.natgateway.replicas import Replica
 from ovnloom.plugins.natgateway.rows import internal_blocks, set_prefix
 from ovnloom.plugins.natgateway.rules import IptablesSnatRule, NatMapping, rules_of_gateway
@@ -18,6 +18,7 @@ from ovnloom.sdk.translated import Guard, external_ports
 # One Pod may be the target of two gateways. Then the port tells whose reply it is.
 DNAT_REPLIES = reserve_priority("Logical_Router_Policy", 31303, "replies to connections that came in through a NAT gateway's DNAT rule")
 FIP_REPLIES = reserve_priority("Logical_Router_Policy", 31302, "replies to connections that came in through a NAT gateway's FIP")
+OTHER_REPLIES = reserve_priority("Logical_Router_Policy", 29430, "replies to a Vpc's only NAT gateway, while a rule comes or goes")
 
 
 def past_the_gateway(gateway: Gateway, view: View, cluster: ClusterConfig) -> Iterator[Contribution]:
@@ -25,13 +26,23 @@ def past_the_gateway(gateway: Gateway, view: View, cluster: ClusterConfig) -> It
     return return_paths(view.overlapping_subnets(gateway.spec.vpc, internal_blocks(gateway, view)), view, cluster)
 
 
-def through_the_gateway(gateway: Gateway, replicas: Sequence[Replica], view: View) -> Iterator[Contribution]:
-    """Replies to what a rule let in go to the active Pod, the first of *replicas*, whatever way out their sender has."""
+def through_the_gateway(gateway: Gateway, replicas: Sequence[Replica], view: View, cluster: ClusterConfig) -> Iterator[Contribution]:
+    """Replies to what a rule let in go to the active Pod, the first of *replicas*, whatever way out their sender has.
+
+    The gateway and a target's node hear of a rule at different moments. If replies could leave by an external port meanwhile, the rows
+    also cover addresses that have no rule. That needs to know which gateway a reply is for.
+    """
+    vpc = gateway.spec.vpc
     mappings = [mapping for rule, mapping in rules_of_gateway(gateway.name, view) if not isinstance(rule, IptablesSnatRule)]
-    if not mappings or not replicas or (active := replicas[0].lease) is None:
+    for_all = bool(external_ports(vpc, view, cluster)) and len(list(view.scan(GATEWAYS, "vpc", vpc))) == 1
+    if not (mappings or for_all) or not replicas or (active := replicas[0].lease) is None:
         return
-    yield from _marks(gateway, active.mac, {address for mapping in mappings for address in mapping.internal}, view)
+    yield from _marks(
+        gateway, active.mac, {address for mapping in mappings for address in mapping.internal}, view, cluster, for_all=for_all
+    )
     next_hops = {family_of(address): address for address in active.addresses}
+    for family, next_hop in next_hops.items() if for_all else ():
+        yield _policy(gateway, OTHER_REPLIES, f"ip{family}", next_hop)
     yield from _policies(gateway, "dnat", DNAT_REPLIES, [mapping for mapping in mappings if mapping.protocol], next_hops)
     yield from _policies(gateway, "fip", FIP_REPLIES, [mapping for mapping in mappings if not mapping.protocol], next_hops)
 
@@ -45,21 +56,19 @@ def against_leaks(gateway: Gateway, view: View, cluster: ClusterConfig) -> Itera
             yield from guard.after(front, mapping.internal, mapping.protocol, mapping.internal_port)
 
 
-def _marks(gateway: Gateway, mac: str, targets: Collection[str], view: View) -> Iterator[Row]:
+def _marks(gateway: Gateway, mac: str, targets: Collection[str], view: View, cluster: ClusterConfig, *, for_all: bool) -> Iterator[Row]:
     """In its own Subnet the gateway's *mac* tells its requests from others. Behind the router their TTL does."""
     lan = gateway.lan
     yield from marked_replies(lan, f"eth.src == {mac} && ip", BY_GATEWAY_POD, view)
     yield unmarked(lan, BY_GATEWAY_POD)
     own_blocks = lan.blocks
     remote = [address for address in map(net.address, targets) if not any(block.contains(address) for block in own_blocks)]
-    for found in view.select(SUBNETS, "vpc", gateway.spec.vpc) if remote else ():
+    for found in view.select(SUBNETS, "vpc", gateway.spec.vpc) if remote or for_all else ():
         subnet = view.applied_subnet(found.metadata.name)
-        if (
-            subnet
-            and subnet.on_router
-            and in_ovn(subnet.spec.provider)
-            and any(any(map(block.contains, remote)) for block in subnet.blocks)
-        ):
+        if not (subnet and subnet.on_router and in_ovn(subnet.spec.provider)) or found.metadata.name == lan.metadata.name:
+            continue
+        is_balanced = subnet.routed_by_vpc and subnet.spec.enable_lb is not False and found.metadata.name != cluster.node_switch
+        if (for_all and is_balanced) or any(any(map(block.contains, remote)) for block in subnet.blocks):
             yield from marked_replies(subnet, f"ip.ttl == {ROUTED_REQUEST_TTL - 1}", BY_GATEWAY_POD, view)
 
 
@@ -73,9 +82,13 @@ def _policies(
         name, ids = f"{set_prefix(gateway)}.{word}_v{family}", {"af": str(family), "vpc-nat-gateway": gateway.name}
         yield Row("Address_Set", {"name": name, "external_ids": ids})
         yield from (SetElement(RowKey("Address_Set", name), "addresses", address) for address in sorted(addresses))
-        match = f"pkt.mark == {BY_GATEWAY_POD} && ip{family}.src == ${name}{_source_ports(mappings)}"
-        columns: dict[str, Value] = {"priority": priority, "match": match, "action": "reroute", "nexthops": (next_hop,)}
-        yield Row("Logical_Router_Policy", {**columns, "external_ids": ids}, RowKey("Logical_Router", gateway.spec.vpc).column("policies"))
+        yield _policy(gateway, priority, f"ip{family}.src == ${name}{_source_ports(mappings)}", next_hop)
+
+
+def _policy(gateway: Gateway, priority: int, match: str, next_hop: str) -> Row:
+    columns: dict[str, Value] = {"priority": priority, "match": f"pkt.mark == {BY_GATEWAY_POD} && {match}", "action": "reroute"}
+    columns |= {"nexthops": (next_hop,), "external_ids": {"af": str(family_of(next_hop)), "vpc-nat-gateway": gateway.name}}
+    return Row("Logical_Router_Policy", columns, RowKey("Logical_Router", gateway.spec.vpc).column("policies"))
 
 
 def _source_ports(mappings: Sequence[NatMapping]) -> str:
