@@ -3,12 +3,13 @@
 from __future__ import annotations
 
 import time
-from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
+from collections.abc import Callable, Collection, Mapping, Sequence
+from dataclasses import dataclass, field
 
 from tests.e2e.cluster import Json
 from tests.e2e.paths import model
 from tests.e2e.paths.model import Case, Peer
-from tests.e2e.paths.network import CLOSED_PORT, FAR_VLAN, PORT, Network, Server
+from tests.e2e.paths.network import CLOSED_PORT, PORT, Network, Server
 from tests.e2e.paths.site import Site
 from tests.e2e.paths.table import BY_NODE, WayIn, WayOut
 
@@ -20,6 +21,15 @@ SERVICES = BY_NODE | {WayIn.CLUSTER_IP, WayIn.LOAD_BALANCER, WayIn.SWITCH_LB, Wa
 Pairs = Sequence[tuple[Server, Server]]  # a server, and its twin
 
 
+@dataclass
+class Findings:
+    """*leaks* are inner addresses on the wire. *delays*: for each change, the seconds until old targets got their last packet."""
+
+    wrong: list[tuple[Case, str]] = field(default_factory=list)
+    leaks: list[str] = field(default_factory=list)
+    delays: dict[str, float] = field(default_factory=dict)
+
+
 def add_twins(network: Network) -> Pairs:
     """For one server of each way in that has rules. If possible its way out is another VLAN, where replies go wrong first."""
     ranked = sorted(network.servers, key=lambda server: server.target.way_out == WayOut.SECOND_EXTERNAL)
@@ -27,16 +37,15 @@ def add_twins(network: Network) -> Pairs:
     return [(server, network.add_twin(server)) for server in servers.values()]
 
 
-def faults(site: Site, pairs: Pairs) -> Iterator[tuple[Case, str]]:
+def run(site: Site, pairs: Pairs) -> Findings:
     """Leaves the rules as it found them."""
-    network = site.network
+    network, found = site.network, Findings()
     cases = [case for server, _ in pairs for case in model.cases(site, server) if is_flow(case)]
     rules = {server.name: network.way_in(server, server) for server, _ in pairs}
     for server, _ in pairs:
         if server.target.way_in == WayIn.CLUSTER_IP:  # it comes back with the same addresses
             rules[server.name][0]["spec"] |= {"clusterIP": next(iter(server.front.values())), "clusterIPs": [*server.front.values()]}
     edited = [(server, twin) for server, twin in pairs if server.port != PORT]
-    site.probes.listen([site.host(vlan).space for vlan in (network.external.vlan, network.second_external.vlan, FAR_VLAN)])
 
     def replace(new: list[Json]) -> None:
         for rule in new:
@@ -60,19 +69,13 @@ def faults(site: Site, pairs: Pairs) -> Iterator[tuple[Case, str]]:
     second = first | {server.name: f"{server.pod.name}:{CLOSED_PORT}" for server, _ in edited}
     third = {server.name: twin.pod.name for server, twin in pairs}
     inner = tuple(prefix for subnet in network.subnets.values() if not subnet.vlan for prefix in subnet.prefixes.values())
-    # A node may hear of a new target before another one knows the way of its replies.
-    new_targets = {
-        edit: [f"{address} port {CLOSED_PORT} " for server, _ in edited for address in server.pod.addresses.values()],
-        move: [f"{address} " for _, twin in pairs for address in twin.pod.addresses.values()],
-        create: inner,
-    }
-    leaked: list[str] = []
     site.probes.heard()
     for change, before, after in ((edit, first, second), (move, second, third), (delete, third, {}), (create, {}, first)):
-        yield from ((case, f"{change.__name__}: {fault}") for case, fault in _under(change, site, cases, before, after))
-        sources = (source for source in site.probes.heard() if not source.startswith(tuple(new_targets.get(change, ()))))
-        leaked += sorted(f"{change.__name__}: {source}" for source in sources if source.startswith(inner))
-    assert not leaked, "\n".join(["inner addresses on the wire:", *leaked])
+        wrong, delay = _under(change, site, cases, before, after)
+        found.wrong += ((case, f"{change.__name__}: {fault}") for case, fault in wrong)
+        found.leaks += sorted(f"{change.__name__}: {source}" for source in site.probes.heard() if source.startswith(inner))
+        found.delays[change.__name__] = round(delay, 2)
+    return found
 
 
 def is_flow(case: Case) -> bool:
@@ -81,27 +84,32 @@ def is_flow(case: Case) -> bool:
 
 def _under(
     change: Callable[[], None], site: Site, cases: Sequence[Case], before: Mapping[str, str], after: Mapping[str, str]
-) -> Iterator[tuple[Case, str]]:
-    """*before* and *after* have, by the name of each server, who gets what is sent to its front."""
+) -> tuple[list[tuple[Case, str]], float]:
+    """*before* and *after* have, by the name of each server, who gets what is sent to its front. Returns the faults and the delay."""
     flows = dict(zip(site.probes.start_flows([case.request for case in cases]), cases, strict=True))
+
+    def old_target(case: Case) -> str:
+        """Who must stop getting the flow, if anybody."""
+        drains = case.request.protocol == "tcp" and (case.way in SERVICES or (case.way, case.peer) == (WayIn.DNAT, Peer.POD))
+        kept_by_kube_proxy = case.way in BY_NODE and not after  # kubernetes/kubernetes#141371
+        old = before.get(case.server.name, "")
+        return "" if drains or kept_by_kube_proxy or old == after.get(case.server.name) else old
 
     def before_change(name: str, case: Case, receivers: Collection[str]) -> str:
         return "" if not before or before[name] in receivers else "no flow before"
 
     def after_change(name: str, case: Case, receivers: Collection[str]) -> str:
-        is_udp = case.request.protocol == "udp"
-        if case.way in BY_NODE and not after:
-            return ""  # kube-proxy keeps the connections of a deleted Service: kubernetes/kubernetes#141371
-        may_go_on = not is_udp and (case.way in SERVICES or (case.way == WayIn.DNAT and case.peer == Peer.POD))
-        if before.get(name) != after.get(name) and before.get(name) in receivers and not may_go_on:
+        if old_target(case) in receivers:
             return "the old target still gets it"
-        return "the new target does not get it" if (is_udp or not before) and after and after[name] not in receivers else ""
+        follows = case.request.protocol == "udp" or not before
+        return "the new target does not get it" if follows and after and after[name] not in receivers else ""
 
     try:
-        yield from _lasting(before_change, site, flows)
+        wrong, began = _lasting(before_change, site, flows), time.time()
         change()
         site.cluster.northbound("--wait=hv", "sync")
-        yield from _lasting(after_change, site, flows)
+        wrong += _lasting(after_change, site, flows)
+        return wrong, max(0, site.probes.last_arrival({token: old_target(case) for token, case in flows.items()}) - began)
     finally:
         site.probes.stop_flows()
 

@@ -40,9 +40,11 @@ class Peer(StrEnum):
     HOST = "host on the VLAN"
     U2O_HOST = "host on a VLAN with u2o"
     FAR_HOST = "host behind the router"
+    ROUTED_HOST = "host with a route through a node"
 
 
-PODS_OF_ITS_VPC, NODES, HOSTS = {Peer.NEIGHBOUR, Peer.POD}, {Peer.OWN_NODE, Peer.NODE}, {Peer.HOST, Peer.U2O_HOST, Peer.FAR_HOST}
+PODS_OF_ITS_VPC, NODES = {Peer.NEIGHBOUR, Peer.POD}, {Peer.OWN_NODE, Peer.NODE}
+HOSTS = {Peer.HOST, Peer.U2O_HOST, Peer.FAR_HOST, Peer.ROUTED_HOST}
 
 
 class Case(NamedTuple):
@@ -97,29 +99,34 @@ def requests(site: Site, server: Server, way: WayIn | None, peer: Peer, client: 
     for address in addresses.values():
         every = [Request(client, address, port, "tcp"), Request(client, address, port, "udp")]
         every.append(every[-1]._replace(size=LARGE[server.target.mtu]))
+        if peer == Peer.ROUTED_HOST and server.target.host != Host.WORKER:
+            del every[1:]  # a node that has not seen a UDP request masquerades the reply
         if whole_address and policy != Policy.ITSELF:  # a NetworkPolicy cannot name ICMP
             every.append(Request(client, address, 0, "icmp"))
-        yield from (each for each in every if not (site.userspace and is_lost_in_userspace(site, server, way, peer, each)))
+        for request in every:
+            limit = userspace_limit(site, server, way, peer, request) if site.userspace else ""
+            if not (limit and limit in site.warnings(server)):
+                yield request
 
 
-def is_lost_in_userspace(site: Site, server: Server, way: WayIn | None, peer: Peer, request: Request) -> bool:
-    """The limits of that datapath in the manual. The rule or the Subnet says so."""
+def userspace_limit(site: Site, server: Server, way: WayIn | None, peer: Peer, request: Request) -> str:
+    """For the limits of that datapath in the manual: what the rule or the Subnet has to say. Otherwise the packet has to pass."""
     target, is_ipv6 = server.target, request.family == "6"
     if peer == Peer.TRANSLATED_POD and way in BY_ROUTER - FLOATING:  # too many recirculations
         has_snat = target.way_out in (WayOut.EIP, WayOut.SNAT, WayOut.SNAT_RULE, WayOut.SOURCE_ROUTE)
         if request.size or (has_snat and target.host == Host.GATEWAY):
-            return True
+            return "behind the NAT of another Vpc"
     if not request.size:
-        return False
+        return ""
     if target.way_in == WayIn.DISTRIBUTED_FIP and way != WayIn.ADDRESS and not is_ipv6:
-        return True
+        return "fragments do not pass"
     if peer in NODES | HOSTS:
-        return False
+        return ""
     if target.mtu == Mtu.SMALLER:
         translating = BY_ROUTER | {WayIn.CLUSTER_IP, WayIn.SWITCH_LB} | (BY_NAT_GATEWAY if peer == Peer.TRANSLATED_POD else set())
-        return is_ipv6 and way in translating
+        return "UDP packets above" if is_ipv6 and way in translating else ""
     narrow = any(other.vpc is server.vpc and other.target.mtu == Mtu.SMALLER for other in site.servers)
-    return narrow and way in BY_ROUTER and peer in (Peer.DEFAULT_POD, Peer.TRANSLATED_POD)
+    return "UDP packets above" if narrow and way in BY_ROUTER and peer in (Peer.DEFAULT_POD, Peer.TRANSLATED_POD) else ""
 
 
 def peers(site: Site, server: Server, way: WayIn) -> dict[Peer, End]:
@@ -135,6 +142,8 @@ def peers(site: Site, server: Server, way: WayIn) -> dict[Peer, End]:
     if place in CUSTOM_VPCS:
         everybody[Peer.DEFAULT_POD] = site.pod(network.default_vpc.clients[other])
     everybody[Peer.TRANSLATED_POD] = site.pod(translated_client(site, server).pod)
+    if place in (Place.DEFAULT, Place.SECOND) and way == WayIn.ADDRESS:
+        everybody[Peer.ROUTED_HOST] = site.routed_host
     if place == Place.PEERED:
         everybody[Peer.PEERED_POD] = site.pod(*network.hub.clients.values())
     if place not in ON_VLANS and (vlans := [each.subnet.vlan for each in network.servers if each.target.place == Place.U2O]):
@@ -151,6 +160,9 @@ def source_seen_by_pod(site: Site, server: Server, way: WayIn, peer: Peer, clien
     place, nobody = server.target.place, set[str]()
     own = site.node_addresses(client.name) if peer in NODES else set(client.addresses.values())
     its_node = nobody if peer in HOSTS else site.node_addresses(client.machine)
+    if peer == Peer.ROUTED_HOST:  # its route leads to the worker
+        leaves_by_node = server.target.way_out in (WayOut.DISTRIBUTED, WayOut.CENTRALIZED) and server.target.way_in not in BY_ROUTER
+        return own if server.target.host == Host.WORKER or leaves_by_node else nobody
     if peer == Peer.TRANSLATED_POD:
         return set(translated_client(site, server).outside.values()) if way in EXTERNAL else nobody
     if way in EXTERNAL:

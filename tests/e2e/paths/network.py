@@ -31,6 +31,7 @@ PORT, CLOSED_PORT, FRONT_PORT = 8080, 8079, 80  # policies keep everybody from t
 LAST_PORT = PORT + len(WayIn)
 SMALLER_MTU = 1300
 FAR_VLAN, FIRST_POD_VLAN = 30, 31  # the first has no Subnet: its host is behind the router
+OVERLAY = {"4": "10.230.0.0/16", "6": "fd00:230::/32"}  # around all Subnets without a VLAN
 PROTOCOLS = ("TCP", "UDP")
 TRANSLATED_CLIENTS = [
     Target(place, WayIn.ADDRESS, way_out, Policy.OTHERS, Mtu.USUAL, Host.WORKER)

@@ -16,6 +16,7 @@ import socket
 import struct
 import subprocess
 import sys
+import time
 from collections.abc import Iterator
 from contextlib import contextmanager, suppress
 from pathlib import Path
@@ -73,6 +74,7 @@ class Probe:
     def __init__(self) -> None:
         self.paths: dict[str, str] = {}
         self.seen: dict[str, dict[str, str]] = {}  # by token: which server saw which source
+        self.times: dict[str, dict[str, float]] = {}  # by token: when each server last got it
         self.sources: set[str] = set()
         self.flows: list[asyncio.Task[None]] = []
         self.servers: list[asyncio.Server] = []
@@ -123,6 +125,7 @@ class Probe:
 
     def record(self, name: str, token: bytes, source: str) -> None:
         self.seen.setdefault(token.decode("latin-1"), {})[name] = source
+        self.times.setdefault(token.decode("latin-1"), {})[name] = time.time()
 
     async def on_stream(self, name: str, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         with suppress(OSError, asyncio.IncompleteReadError):
@@ -177,6 +180,10 @@ class Probe:
         """What servers saw since the last call."""
         seen, self.seen = self.seen, {}
         return seen
+
+    async def last_arrival(self, receivers: dict[str, str]) -> float:
+        """When any of these tokens last reached its receiver."""
+        return max((self.times.get(token, {}).get(name, 0) for token, name in receivers.items()), default=0)
 
     async def start_flows(self, flows: list[tuple[str, str, str, str, int, str]]) -> None:
         """Each keeps its socket, and sends its token until ``stop_flows``."""

@@ -85,6 +85,9 @@ class Probes:
                 seen.setdefault(token, {}).update(servers)
         return seen
 
+    def last_arrival(self, receivers: Mapping[str, str]) -> float:
+        return float(max(self._call(machine, "last_arrival", receivers) for machine in self._processes))
+
     def start_flows(self, requests: Sequence[Request]) -> list[str]:
         """Returns their tokens."""
         tokens = [next(self._tokens) for _ in requests]

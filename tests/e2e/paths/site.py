@@ -14,7 +14,7 @@ from ovnloom.sandbox.plan import GATEWAY, OUTSIDE, VLANS, in_vlan, in_vlan6
 from ovnloom.sandbox.ready import TooLate
 from tests.e2e.cluster import Cluster, Json, pod_of
 from tests.e2e.interfaces import hot_plug
-from tests.e2e.paths.network import CLOSED_PORT, DEFAULT_VPC, FAR_VLAN, NAMESPACE, NOTE, PORT, Addresses, Network, Pod, Server
+from tests.e2e.paths.network import CLOSED_PORT, DEFAULT_VPC, FAR_VLAN, NAMESPACE, NOTE, OVERLAY, PORT, Addresses, Network, Pod, Server
 from tests.e2e.paths.probes import DATA_CENTRE, End, Probes
 from tests.e2e.paths.table import BY_NODE, Host, Place, Policy, WayIn, WayOut
 
@@ -33,6 +33,7 @@ class Site:
         self.vlans = sorted({FAR_VLAN, *(subnet.vlan for subnet in network.subnets.values() if subnet.vlan)})
         self._macs: dict[str, str] = {}
         self._join: dict[str, list[str]] = {}
+        self._warnings: dict[str, str] = {}
         self.probes: Probes
 
     # who takes part
@@ -52,6 +53,11 @@ class Site:
 
     def host(self, vlan: int) -> End:
         return End(f"vlan{vlan}", DATA_CENTRE, self.space(f"vlan{vlan}"), self.network.vlan_block("", vlan).at(OUTSIDE))
+
+    @property
+    def routed_host(self) -> End:
+        addresses = dict(zip("46", self.cluster.plan.management(OUTSIDE), strict=True))
+        return End("out", DATA_CENTRE, self.space("out"), {family: addresses[family] for family in self.cluster.families})
 
     def space(self, name: str) -> str:
         return f"/run/netns/{self.cluster.plan.space(name)}"
@@ -73,6 +79,9 @@ class Site:
                 self._remove_vlan(vlan)  # a run that was killed leaves it behind
                 undo.callback(self._remove_vlan, vlan)
                 self._add_vlan(vlan)
+            for family, via in self.node(network.hosts[Host.WORKER]).addresses.items():
+                wires.ip(cluster.plan.space("out"), f"route replace {OVERLAY[family]} via {via}")
+                undo.callback(wires.ip, cluster.plan.space("out"), f"route del {OVERLAY[family]}")
             undo.callback(cluster.kubectl, "label", "node", gateway, f"{NOTE}external-gw-")
             cluster.kubectl("label", "node", gateway, f"{NOTE}external-gw=true")
             undo.callback(self._remove_objects, len(cluster.api.created))
@@ -116,6 +125,15 @@ class Site:
             return {"status": str(status.get("ready")), "message": status}
         conditions = (each for each in status.get("conditions") or () if each.get("observedGeneration", generation) == generation)
         return next((each for each in conditions if each["type"] == "Ready"), {})
+
+    def warnings(self, server: Server) -> str:
+        """What the rules of its way in and its Subnet say, in conditions and Events."""
+        if server.name not in self._warnings:
+            said = [self.ready(rule) for rule in self.network.way_in(server, server)]
+            for name in (server.name, server.subnet.name):
+                said += self.cluster.api.request("GET", f"/api/v1/events?fieldSelector=involvedObject.name={name}")["items"]
+            self._warnings[server.name] = "\n".join(each.get("message", "") for each in said)
+        return self._warnings[server.name]
 
     def wait_until_ready(self, objects: Iterable[Json], seconds: float = 120) -> None:
         waiting = [obj for obj in objects if obj["kind"] not in WITHOUT_READY]
@@ -187,6 +205,7 @@ class Site:
             ports += [(end, port) for end in ends for port in (0, PORT, server.port)]
             ports.append((ends[0]._replace(name=f"{server.pod.name}:{CLOSED_PORT}"), CLOSED_PORT))
         self.probes.serve(ports)
+        self.probes.listen([self.host(vlan).space for vlan in (self.network.external.vlan, self.network.second_external.vlan, FAR_VLAN)])
 
     def _remove_objects(self, first: int) -> None:
         paths, self.cluster.api.created[first:] = self.cluster.api.created[first:], []

@@ -9,7 +9,7 @@ from ovnloom.sandbox.cluster import ko_argv
 from ovnloom.sandbox.command import run
 from ovnloom.sandbox.plan import bracketed
 from tests.e2e.cluster import Json
-from tests.e2e.paths.model import Case
+from tests.e2e.paths.model import Case, Peer
 from tests.e2e.paths.network import NAMESPACE
 from tests.e2e.paths.probes import DATA_CENTRE, Outcome, Request
 from tests.e2e.paths.site import Site
@@ -28,7 +28,7 @@ def disagreements(site: Site, cases: Sequence[Case], outcomes: Sequence[Outcome]
         answer = answers[asked]
         if "error" in answer:
             wrong.append((case, f"trace refuses the question ({asked}: {answer['error']})"))
-        elif answer["verdict"] == "unknown" or answer["needsRoute"]:
+        elif answer["verdict"] == "unknown" or (answer["needsRoute"] and case.peer != Peer.ROUTED_HOST):
             undecided.append((case, f"trace cannot tell ({asked}: {answer['reason'] or 'it needs a route to ' + answer['needsRoute']})"))
         elif not any(agrees(said, case, outcome) for said in (answer, *answer["alternatives"])):
             said = f"{answer['reaches']} sees {answer['seenSource']}. {answer['reason']}"
