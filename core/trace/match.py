@@ -8,7 +8,6 @@ from __future__ import annotations
 import operator
 import re
 from collections.abc import Callable, Iterable, Iterator, Mapping
-from dataclasses import dataclass
 from difflib import get_close_matches
 from functools import lru_cache
 from typing import NamedTuple, TypeAlias
@@ -24,7 +23,7 @@ WIDTHS = {
     "eth.src": 48, "eth.dst": 48, "eth.type": 16, "vlan.vid": 12, "vlan.pcp": 3,
     "ip.proto": 8, "ip.dscp": 6, "ip.ecn": 2, "ip.ttl": 8, "ip4.src": 32, "ip4.dst": 32, "ip6.src": 128, "ip6.dst": 128, "ip6.label": 20,
     "arp.op": 16, "arp.spa": 32, "arp.tpa": 32, "arp.sha": 48, "arp.tha": 48,
-    "icmp4.type": 8, "icmp4.code": 8, "icmp6.type": 8, "icmp6.code": 8, "igmp.type": 8,
+    "icmp4.type": 8, "icmp4.code": 8, "icmp6.type": 8, "icmp6.code": 8,
     "tcp.src": 16, "tcp.dst": 16, "tcp.flags": 12, "udp.src": 16, "udp.dst": 16, "sctp.src": 16, "sctp.dst": 16,
     "pkt.mark": 32, "ct_label.obs_point_id": 32,
 }  # fmt: skip
@@ -34,6 +33,14 @@ FLAGS = frozenset(
     | {"ip.is_frag", "ip.later_frag", "ip.first_frag"}
     | {f"ct.{state}" for state in ("trk", "new", "est", "rel", "rpl", "inv", "dnat", "snat")}
 )
+# OVN tests these only for equality, or only positively, and leaves out a rule that does otherwise (ovn-sb(5), "nominal").
+NOMINAL = TEXT | frozenset(
+    {"eth.type", "ip.proto", "ip.dscp", "ip.ecn", "ip.ttl", "arp.op", "icmp4.type", "icmp4.code", "icmp6.type", "icmp6.code"}
+    | {"ip", "ip4", "ip6", "icmp", "icmp4", "icmp6", "tcp", "udp", "sctp", "arp", "rarp", "igmp", "mldv1", "mldv2"}
+    | {"nd", "nd_ns", "nd_na", "nd_rs", "nd_ra"}
+)
+# These are narrower than a byte, so OVN 25.03 gives them a mask. Open vSwitch takes none for them, and ``mf_set`` skips the field.
+IGNORED = frozenset({"ip.dscp", "ip.ecn"})
 MAX_NESTING = 100  # parentheses in one another, as OVN has it
 _TOKEN = re.compile(r'\s*("(?:[^"\\]|\\.)*"|&&|\|\||[=!<>]=|[(){},!<>]|[@$]?[\w.:/-]+(?:\[[\d.]*\])?)')
 _ORDER = {"<": operator.lt, "<=": operator.le, ">": operator.gt, ">=": operator.ge}
@@ -62,11 +69,18 @@ class Unknown(Unreadable):
 def match_problems(field: str, match: str) -> Iterator[str]:
     """What is wrong with a *match* that somebody wrote into *field*. What OVN may understand, although ovnloom does not, is a ``Warn``."""
     try:
-        parse(match)
+        parser = _Parser(match)
+        parser.whole()
     except Unknown as why:
         yield Warn(f"{field}: {shown(match)} may have no effect: {why}. Look into the log of ovn-controller")
     except Unreadable as why:
         yield f"{field}: OVN cannot read {shown(match)}: {why}; write it like ip4.src == 10.0.0.0/24 && tcp.dst == 80"
+    else:
+        if word := parser.rejected:
+            limit = f"cannot negate {word}" if word in FLAGS else f"tests {word} only for equality"
+            yield Warn(f"{field}: {shown(match)} has no effect: OVN {limit}; write the exceptions as a rule of higher priority")
+        elif word := parser.ignored:
+            yield Warn(f"{field}: {shown(match)} matches too much: OVN ignores {word}, so any value fits; match addresses or ports instead")
 
 
 class Values(NamedTuple):
@@ -111,24 +125,31 @@ Test: TypeAlias = Callable[[Fields, Names], bool]
 
 @lru_cache(maxsize=100_000)
 def parse(text: str) -> Test:
-    """Raises ``Unreadable``, and so may the test that comes out of it."""
+    """The test that OVN makes of *text*. Raises ``Unreadable``, and so may the test."""
+    return _Parser(text).whole()
+
+
+def _tokens(text: str) -> list[str]:
     tokens, at = [], 0
     while at < len(text.rstrip()):
         if (token := _TOKEN.match(text, at)) is None:
             raise Unknown(f"what is {text[at : at + 20].strip()!r} in a match?")
         tokens.append(token[1])
         at = token.end()
-    parser = _Parser(tokens)
-    test = parser.terms(negated=False, depth=0)
-    if parser.peek():
-        raise Unreadable(f"{parser.peek()!r} comes after the end of the match")
-    return test
+    return tokens
 
 
-@dataclass
 class _Parser:
-    tokens: list[str]
-    at: int = 0
+    def __init__(self, text: str) -> None:
+        self.tokens, self.at = _tokens(text), 0
+        self.rejected = ""  # a word for which OVN leaves out the whole rule
+        self.ignored = ""  # a field whose value OVN does not compare
+
+    def whole(self) -> Test:
+        test = self.terms(negated=False, depth=0)
+        if self.peek():
+            raise Unreadable(f"{self.peek()!r} comes after the end of the match")
+        return (lambda f, n: False) if self.rejected else test
 
     def next(self) -> str:
         if self.at >= len(self.tokens):
@@ -198,23 +219,36 @@ class _Parser:
             if (bit := self.next()) not in ("0", "1"):
                 raise Unreadable(f"{word} is 0 or 1")
             negated ^= unlike != (bit == "0")
+        if negated and word in NOMINAL:
+            self.rejected = word
         return lambda f, n: (word in f) != negated
 
     def _compared(self, field: str, negated: bool) -> Test:
         sign = self.next()
         if sign not in _OPPOSITE:
             raise Unreadable(f"{field} is compared with nothing")
-        return _comparison(field, sign, self.constants(), negated)
+        return self._applied(field, sign, self.constants(), negated)
+
+    def _applied(self, field: str, sign: str, constants: list[str], negated: bool) -> Test:
+        if negated:
+            sign = _OPPOSITE[sign]
+        test = _comparison(field, sign, constants)
+        if field in NOMINAL and sign != "==":
+            self.rejected = field
+        if field in IGNORED:
+            self.ignored = field
+            return lambda f, n: field in f
+        return test
 
     def _range(self, negated: bool) -> Test:
         """``80 <= tcp.dst <= 90``, or the first half of it."""
         low, sign, field = self.constants(), self.next(), self.next()
         if field not in WIDTHS and field not in TEXT:
             raise _unknown_field(field)
-        first = _comparison(field, _TURNED[sign], low, negated)
+        first = self._applied(field, _TURNED[sign], low, negated)
         if self.peek() not in _ORDER:
             return first
-        second = _comparison(field, self.next(), self.constants(), negated)
+        second = self._applied(field, self.next(), self.constants(), negated)
         if negated:
             return lambda f, n: first(f, n) or second(f, n)
         return lambda f, n: first(f, n) and second(f, n)
@@ -240,9 +274,7 @@ def _unknown_field(word: str) -> Unreadable:
     return Unknown(f"the field {word} is not known here")
 
 
-def _comparison(field: str, sign: str, constants: list[str], negated: bool) -> Test:
-    if negated:
-        sign = _OPPOSITE[sign]
+def _comparison(field: str, sign: str, constants: list[str]) -> Test:
     if field in TEXT:
         return _port(field, sign, constants)
     width = WIDTHS[field]
@@ -272,8 +304,7 @@ def _port(field: str, sign: str, constants: list[str]) -> Test:
         raise Unreadable(f"{field} has no order")
     groups = [constant[1:] for constant in constants if constant[0] == "@"]
     ports = frozenset(_text(constant) for constant in constants if constant[0] != "@")
-    equal = sign == "=="
-    return lambda f, n: field in f and (f[field] in ports or any(f[field] in n.ports(constant) for constant in groups)) == equal
+    return lambda f, n: field in f and (f[field] in ports or any(f[field] in n.ports(constant) for constant in groups))
 
 
 def _text(constant: str) -> str:

@@ -29,19 +29,19 @@ PING6 = Packet(address("fd00::5"), address("fd00::9"), "icmp")
 TRUE = [
     "1", "ip", "ip4 && tcp", "ip4.src == 10.0.0.5", "ip4.src == 10.0.0.0/24 && ip4.dst != {10.1.0.0/29, 10.2.0.0/16}",
     "ip4.src == $hosts_v4", "ip4.dst == {$hosts_v4, $blocks}", "ip4.dst != $empty", "inport == @pods", 'inport == {"z", @pods}',
-    'inport != "z"', 'outport == "b-1.x"', "tcp.dst == {80, 443}", "80 <= tcp.dst <= 90", "tcp.dst < 81", "81 > tcp.dst",
-    "tcp.src >= 32768", "tcp.dst == 0x50", "!udp", "!(udp || ip6)", "!(ip4 && tcp.dst == 81)",
+    '!(inport != "a.x")', 'outport == "b-1.x"', "tcp.dst == {80, 443}", "80 <= tcp.dst <= 90", "tcp.dst < 81", "81 > tcp.dst",
+    "tcp.src >= 32768", "tcp.dst == 0x50", "!eth.mcast", "!(eth.mcast || ct.est)", "!(ct.new && tcp.dst == 81)",
     "(ip4 && (tcp.dst == 81 || tcp.dst == 80))", "ip.proto == 6", "ip.ttl == 64", "ct.new && !ct.est", "eth.src == 0a:00:00:00:00:05",
     "eth.type == 0x800", "ip4 == 1", 'is_chassis_resident("node-n1") && !is_chassis_resident("node-n2")',
     "tcp.dst == {80 443}", "  tcp.dst==80  ",
 ]  # fmt: skip
 FALSE = [
     "0", 'is_chassis_resident("node-n2")', "ip6", "ip4.src == 10.0.0.6", "ip4.dst != $blocks", "ip4.dst == $empty",
-    "inport == @none", "inport != @pods",
+    "inport == @none",
     "tcp.dst != {80, 443}",
     # what a field requires holds for every comparison, a negated one too
     "udp.dst != 80", "!(udp.dst == 80)", "ip6.src != fd00::1", "!(ip6.src == fd00::1)", "icmp4.type == 8", "81 <= tcp.dst <= 90",
-    "!(80 <= tcp.dst <= 90)", "!tcp", "ip4.src == 10.0.0.5 && ip4.dst == 10.0.0.5", "!1",
+    "!(80 <= tcp.dst <= 90)", "!ct.new", "ip4.src == 10.0.0.5 && ip4.dst == 10.0.0.5", "!1",
 ]  # fmt: skip
 UNREADABLE = [
     "", "ip4 &&", "(ip4", "ip4)", "ip4 && tcp || udp", "reg0[3] == 1", "tcp.dst", "tcp.dst == 99999", "ip4.src == fd00::1",
@@ -95,12 +95,29 @@ def test_what_ovn_may_know_is_only_told(match: str) -> None:
     assert isinstance(message, Warn) and message.startswith(f"spec.match: {match!r} may have no effect: ")
 
 
+@pytest.mark.parametrize(
+    ("match", "met", "words"),
+    [
+        ("ip.dscp == 46", True, "OVN ignores ip.dscp"),
+        ("udp && 1 == ip.ecn", False, "OVN ignores ip.ecn"),
+        ("ip.dscp != 46", False, "has no effect"),
+        ("tcp || !udp", False, "has no effect"),
+        ('inport != "z"', False, "has no effect"),
+        ("ip.ttl > 1", False, "has no effect"),
+    ],
+)
+def test_what_ovn_does_not_apply_as_written(match: str, met: bool, words: str) -> None:
+    [message] = match_problems("spec.match", match)
+    assert isinstance(message, Warn) and words in message
+    assert parse(match)(PACKET.fields, NAMES) == met
+
+
 def test_what_is_right() -> None:
     assert not [problem for match in (*TRUE, *FALSE) for problem in match_problems("match", match)]
 
 
 def test_a_ping_of_the_other_family() -> None:
-    for match in ("icmp6 && icmp6.type == 128", "icmp && ip6.src == $blocks", "!(ip4)"):
+    for match in ("icmp6 && icmp6.type == 128", "icmp && ip6.src == $blocks", "!(eth.mcast)"):
         assert parse(match)(PING6.fields, NAMES)
     for match in ("icmp4", "tcp.dst == 80", "ip4.src == $blocks"):
         assert not parse(match)(PING6.fields, NAMES)

@@ -40,6 +40,9 @@ class Chassis:
             self.ovn.nbctl("--timeout=60", "wait-until", "Logical_Switch_Port", port, "up=true")
 
     def flows(self) -> int:
-        """How many OpenFlow flows there are, when everything that is in the northbound database has arrived."""
+        return self.dump().count("cookie=")
+
+    def dump(self) -> str:
+        """The OpenFlow flows, when everything that is in the northbound database has arrived."""
         self.ovn.nbctl("--wait=hv", "sync")
-        return self.ovn.run("ovs-ofctl", "dump-flows", f"unix:{self.ovn.home}/br-int.mgmt").count("cookie=")
+        return self.ovn.run("ovs-ofctl", "dump-flows", f"unix:{self.ovn.home}/br-int.mgmt")

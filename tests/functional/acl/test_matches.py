@@ -1,0 +1,35 @@
+"""Authors are warned of just the matches that ovn-controller leaves out, or applies to more packets than they say."""
+
+from __future__ import annotations
+
+import re
+
+import pytest
+
+from ovnloom.core.trace.match import FLAGS, WIDTHS, match_problems
+from tests.functional.acl.chassis import Chassis
+from tests.functional.ovn_server import Ovn
+
+pytestmark = pytest.mark.ovn
+
+FIRST_PRIORITY, FLOW_OFFSET = 20000, 1000  # ovn-northd adds the offset to an ACL's priority
+MATCHES = [
+    *(f"{field} {comparison}" for field in WIDTHS for comparison in ("== 1", "== 2", "!= 1", "< 2")),
+    *(f"{sign}{flag}" for flag in sorted(FLAGS) for sign in ("", "!")),
+    *('inport == "p"', 'inport != "p"', "tcp == 0", "!(tcp == 0)", "!(ip.ttl != 1)", "!(ip4 && tcp.dst == 80)", "tcp || 1 <= ip.ttl <= 5"),
+]
+
+
+def test_warnings_agree_with_the_flows(ovn: Ovn) -> None:
+    ovn.northd()
+    priorities = {match: priority for priority, match in enumerate(MATCHES, FIRST_PRIORITY)}
+    acls = [word for match in MATCHES for word in ("--", "acl-add", "s", "from-lport", str(priorities[match]), match, "drop")]
+    ovn.nbctl("ls-add", "s", "--", "lsp-add", "s", "p", *acls)
+    chassis = Chassis(ovn)
+    chassis.plug("p")
+    dump = chassis.dump()
+    flows = {match: set(re.findall(rf"priority={priorities[match] + FLOW_OFFSET},(\S+)", dump)) for match in MATCHES}
+    said = {match: "".join(match_problems("match", match)) for match in MATCHES}
+    assert {match for match in MATCHES if not flows[match]} == {match for match in MATCHES if "has no effect" in said[match]}
+    ignored = {field for field in WIDTHS if flows[f"{field} == 1"] == flows[f"{field} == 2"]}
+    assert ignored == {field for field in WIDTHS if "OVN ignores" in said[f"{field} == 1"]}

@@ -1,0 +1,22 @@
+"""Matches that users write, and that OVN does not apply as written."""
+
+from __future__ import annotations
+
+import pytest
+
+from ovnloom.sdk.testing import cluster_with
+from tests.plugins.vpc.objects import manifest
+
+
+@pytest.mark.parametrize("kind", ["Subnet", "Vpc"])
+@pytest.mark.parametrize(("match", "words"), [("ip4 && ip.dscp == 46", "OVN ignores ip.dscp"), ("ip4 && !tcp", "has no effect")])
+def test_kubectl_and_an_event_warn(kind: str, match: str, words: str) -> None:
+    rule = {"priority": 100, "match": match, "action": "drop"}
+    written = {
+        "Subnet": manifest("Subnet", "web", cidrBlock="10.20.0.0/24", acls=[{**rule, "direction": "to-lport"}]),
+        "Vpc": manifest("Vpc", "lime", policyRoutes=[rule]),
+    }[kind]
+    cluster = cluster_with()
+    assert words in str(cluster.review(written).warnings) and not cluster.refused(written)
+    cluster.apply(written)
+    assert any(words in failure.message for failure in cluster.failures)
