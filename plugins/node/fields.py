@@ -10,8 +10,7 @@ _BY_CHART = "name the NIC in networking.IFACE of the chart, where nodes differ a
 FIELDS: FieldRules = {
     NODES: {
         ANNOTATION + "tunnel_interface": FieldRule(refused=False, instead=_BY_CHART),
-        "label " + ANNOTATION + "external-gw": FieldRule(refused=False, instead="gateways to external networks are not there yet"),
-        "label " + ANNOTATION + "node-ext-gw": FieldRule(refused=False, instead="gateways to external networks are not there yet"),
+        "label " + ANNOTATION + "external-gw": FieldRule(refused=False, instead="gateways to external networks need the plugin vpc"),
         "label " + ANNOTATION + "ovs_dp_type": FieldRule(
             refused=False, matters=lambda value: value == "userspace", instead="networking.DATAPATH_TYPE of the chart is for all nodes"
         ),

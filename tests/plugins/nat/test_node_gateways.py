@@ -67,6 +67,12 @@ def test_a_node_that_cannot_be_a_gateway(cluster: FakeCluster, change: Manifest,
     assert reason in why_not_ready(cluster) and not cluster.node_state(NatAgent, "n1")
 
 
+@pytest.mark.parametrize("value", ["true", "false"])
+def test_the_label_of_the_agent_causes_no_warning(cluster: FakeCluster, value: str) -> None:
+    cluster.apply(marked(labels={NODE_GATEWAY_LABEL: value}))
+    assert not [failure.message for failure in cluster.failures if NODE_GATEWAY_LABEL in failure.message]
+
+
 def test_other_eips_make_no_gateway(cluster: FakeCluster) -> None:
     cluster.apply(manifest("OvnEip", "n2"), manifest("OvnEip", "appliance", type="lsp"))
     assert not (cluster.node_state(NatAgent, "n2") or why_not_ready(cluster, "n2") or why_not_ready(cluster, "appliance"))
