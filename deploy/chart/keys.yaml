@@ -176,7 +176,7 @@ func:
   LOGICAL_GATEWAY: ours
   SECURE_SERVING: ours
   U2O_INTERCONNECTION: ours
-  ENABLE_TPROXY: {only: false}
+  ENABLE_TPROXY: &tproxy {only: false, else: probes reach the Pods of all Vpcs without it (plugins/vpcnode/README.md). Leave this out}
   ENABLE_IC: ours
   ENABLE_NAT_GW: &nat-gw {idle: NAT gateways work unless config.morePlugins.natgateway is null, only: true}
   ENABLE_OVN_IPSEC: &ipsec {only: false, else: "there is no IPsec here. The plugin encryption protects the same traffic with WireGuard, which has other ciphers and ports and is not FIPS-approved. If that suits you, leave this out and set config.morePlugins.encryption.mode=strict; for a cluster with Pods see plugins/encryption/README.md"}
@@ -278,7 +278,7 @@ features:
   enableKeepVmIps: *keep-vm-ip
   enableSecureServing: {use: func.SECURE_SERVING, only: false}
   enableU2OInterconnections: {use: func.U2O_INTERCONNECTION, only: false}
-  enableTproxy: {only: false}
+  enableTproxy: *tproxy
   enableOvnInterconnections: {use: func.ENABLE_IC, only: false}
   enableNatGateways: *nat-gw
   enableOvnIpsec: *ipsec

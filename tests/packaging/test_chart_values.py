@@ -54,6 +54,7 @@ def configuration(manifests: list[Manifest]) -> dict[str, Any]:
         ({"networking": {"iface": "eth1"}}, "at '/networking': 'iface' not allowed: did you mean networking.IFACE?"),
         ({"POD_CIDR": "10.16.0.0/16"}, "did you mean ipv4.POD_CIDR?"),
         ({"func": {"HW_OFFLOAD": True}}, "at '/func/HW_OFFLOAD': true is not served yet: leave it out"),
+        ({"func": {"ENABLE_TPROXY": True}}, "probes reach the Pods of all Vpcs without it"),
         ({"networking": {"ENABLE_ECMP": True}}, "set spec.enableEcmp of the centralized Subnets"),
         ({"networking": {"TUNNEL_TYPE": "stt"}}, "at '/networking/TUNNEL_TYPE': there are no tunnels of the type 'stt' here"),
         ({"kube-ovn": {"namespace": "net"}}, "at '/kube-ovn': this is the section of a chart that contains Kube-OVN's"),
