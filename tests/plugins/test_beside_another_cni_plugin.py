@@ -11,6 +11,7 @@ from ovnloom.plugins.natgateway.model import GATEWAYS
 from ovnloom.sdk import PODS
 from ovnloom.sdk.names import DEFAULT_NETWORK, LOGICAL_ROUTER, NETWORKS
 from ovnloom.sdk.testing import FakeCluster, cluster_with, pod
+from tests.core.test_admission import asked
 from tests.plugins.natgateway.objects import POD, SYSTEM, addresses, apply, eip, elements, fip, gateway, network, problem, start
 from tests.plugins.vpc.objects import Manifest, manifest
 
@@ -69,3 +70,10 @@ def test_a_rule_balances_to_further_interfaces_and_services_are_left_alone() -> 
     cluster.apply(service, endpoints("slr-front", "web", "plain"), endpoints("web", "web"))
     assert [dict(row["vips"]) for row in cluster.rows("Load_Balancer").values()] == [{"10.9.0.1:80": "10.0.3.5:8080"}]
     assert any("for a Vpc, create a SwitchLBRule" in failure.message for failure in cluster.failures)
+
+
+def test_kubectl_says_why_a_plugin_is_off() -> None:
+    plugins = (type(plugin) for plugin in cluster_with().plugins.plugins if plugin.name != "egressgateway")
+    cluster = FakeCluster(*plugins, cluster=ClusterConfig(non_primary_cni=True))
+    [warning] = asked(cluster, "kubeovn.io", "VpcEgressGateway", {"metadata": {"name": "out"}})["warnings"]
+    assert "NON_PRIMARY_CNI" in warning

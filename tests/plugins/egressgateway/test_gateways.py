@@ -348,3 +348,20 @@ def test_routed_traffic_yields_to_source_ranges_and_to_administrators() -> None:
     after_balancing = [acl for acl in acls if acl["options"]]
     assert after_balancing and all(acl["tier"] == 2 for acl in after_balancing), "the tier of AdminNetworkPolicies is 1"
     assert all(acl["priority"] < OTHER_CLIENTS for acl in acls)
+
+
+def test_routed_traffic_is_untracked_at_the_localnet_port_of_every_node() -> None:
+    """A Pod on the VLAN may reply through a replica on another node, so the replicas' frames pass that port in both directions."""
+    cluster = prepared(*physical(), gateway(externalSubnet="external", policies=[{"snat": False, "subnets": ["other"]}]))
+    start(cluster, "a", "n1")
+    matches = [acl["match"] for acl in cluster.rows("ACL").values() if acl["action"] == "allow-stateless"]
+    for side in ("inport", "outport"):
+        for end in ("src", "dst"):
+            assert any(match.startswith(f'{side} == "localnet.external" && eth.{end}') and f"ip4.{end}" in match for match in matches)
+
+
+def test_the_status_names_each_node_once() -> None:
+    cluster = prepared(gateway(replicas=2))
+    start(cluster, "a", "n1")
+    start(cluster, "b", "n1")
+    assert status(cluster)["workload"]["nodes"] == ["n1"]

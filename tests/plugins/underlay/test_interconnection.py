@@ -11,6 +11,7 @@ from ovnloom.sdk.names import ANNOTATION, DEFAULT_GATEWAY, GATEWAY, IP_ADDRESS
 from ovnloom.sdk.node import Route
 from ovnloom.sdk.testing import FakeCluster, cluster_with, pod
 from tests.plugins.underlay.objects import in_network, manifest, network, subnet, vlan
+from tests.plugins.vpc.objects import unplugged
 
 PORT = "u2o-interconnection.ovn-cluster.wire"
 
@@ -202,3 +203,14 @@ def test_the_router_gets_an_address_of_a_family_that_comes_later(cluster: FakeCl
     assert status(cluster)["u2oInterconnectionIP"].split(",")[0] == had
     networks = cluster.rows("Logical_Router_Port")["ovn-cluster-wire"]["networks"]
     assert sorted(":" in network for network in networks) == [False, True]
+
+
+def test_one_node_with_a_link_answers_arp_for_the_router(cluster: FakeCluster) -> None:
+    def dropped() -> str:
+        [match] = (acl["match"] for acl in cluster.rows("ACL").values() if "arp.tpa" in acl["match"] and acl["action"] == "drop")
+        return str(match)
+
+    cluster.apply(subnet(u2oInterconnection=True))
+    assert dropped().endswith('!is_chassis_resident("node-n1")')
+    cluster.apply(unplugged(1))
+    assert dropped().endswith('!is_chassis_resident("node-n2")')
