@@ -266,6 +266,8 @@ class _Parser:
 
 
 def _unknown_field(word: str) -> Unreadable:
+    if word == "igmp.type":  # stored objects have it, and must stay valid
+        return Unknown(f"OVN has no field {word}")
     """A part of a field, ``ip4.src[0..7]``, is known to OVN alone."""
     name, known = word.partition("[")[0], FLAGS | FURTHER | TEXT | WIDTHS.keys()
     close = [] if name in known else get_close_matches(name, sorted(known), 1, cutoff=0.8)

@@ -212,3 +212,12 @@ def test_subnets_without_load_balancers_are_named(cluster: FakeCluster) -> None:
     assert "Pods in Subnet blue-1 may get no reply" in note(cluster, "d")
     cluster.apply(manifest("Subnet", "blue-1", enableLb=True))
     assert not note(cluster, "d")
+
+
+def test_other_external_subnets_drop_untranslated_replies_while_the_rule_exists(cluster: FakeCluster) -> None:
+    def guarded() -> list[str]:
+        return [row["match"].split('"')[1] for row in cluster.rows("ACL").values() if "tcp.src == 8080" in row["match"]]
+
+    cluster.apply(dnat(ovnEip="public"))
+    assert guarded() == ["external-blue"]
+    assert leaves(cluster) == "public"

@@ -39,7 +39,7 @@ from tests.plugins.natgateway.objects import (
     state,
 )
 from tests.plugins.test_linear_cost import Calls
-from tests.plugins.vpc.objects import Manifest
+from tests.plugins.vpc.objects import Manifest, manifest, physical
 
 PREFIX = "ovn.kubernetes.io/"
 
@@ -281,3 +281,16 @@ def test_the_annotation_for_bgp_belongs_on_an_eip_too() -> None:
     cluster.apply(gateway())
     assert "is ignored" in str(cluster.review(annotated(gateway(), **{BGP: "true"})).warnings)
     assert "is ignored" not in str(cluster.review(annotated(eip("one", 7), **{BGP: "true"})).warnings)
+
+
+def test_beside_an_external_port_replies_reach_the_only_gateway_before_any_rule() -> None:
+    def for_replies() -> list[str]:
+        return sorted(row["match"] for row in cluster.rows("Logical_Router_Policy").values() if "pkt.mark == 64" in row["match"])
+
+    cluster = serving()
+    assert not for_replies()
+    apply(cluster, *physical("external", "203.0.113.0/24"), manifest("Vpc", "blue", enableExternal=True))
+    assert for_replies() == ["pkt.mark == 64 && ip4", "pkt.mark == 64 && ip6"]
+    assert any(key.startswith("Logical_Switch/db|") and "ip.ttl" in key for key in cluster.rows("ACL"))
+    apply(cluster, gateway("second"))
+    assert not for_replies()
