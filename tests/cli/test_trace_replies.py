@@ -198,7 +198,7 @@ def by_routes_alone(network: LogicalNetwork) -> None:
         (without_exemptions, "default/desk default/web", "reply lost", "has not seen the request"),
         (without_exemptions, "default/desk default/web:53 udp", "allowed", ""),
         (without_exemptions, "default/desk default/other:8080", "allowed", ""),
-        (by_routes_alone, f"{FAR} 10.6.0.11", "reply from another address", "arrives from 10.80.0.11, but 10.6.0.11 was asked"),
+        (by_routes_alone, f"{FAR} 10.6.0.11", "reply lost", "dropped by ovn-fips.kubeovn.io/second"),
         (by_routes_alone, f"{FAR} 10.6.0.11:53 udp", "reply from another address", "arrives from 10.5.204.13:53"),
         (without_marks, f"{FAR} node/n1:30012", "reply lost", "replica"),
         (without_marks, f"{FAR} node/n1:82", "reply lost", "replica"),
