@@ -84,7 +84,8 @@ class OrphanCleanup:
             orphaned_rows += untagged_orphans(self._store, replica)
         failures = self._not_installed(replica, not_installed)
         self._log_not_adopted(replica)
-        unexplained = self._unexplained(orphaned_rows, known_withdrawn, replica)
+        lasting = [orphan for orphan in orphaned_rows if orphan.owner_tag.partition("/")[2] != TOMBSTONES]
+        unexplained = self._unexplained(lasting, known_withdrawn, replica)
         total = sum(1 for _ in replica.owned())
         if len(unexplained) > max(MAX_UNEXPLAINED, MAX_SHARE * total):
             self.awaiting_approval = {orphan.row: orphan.uuid for orphan in unexplained}

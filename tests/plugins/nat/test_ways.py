@@ -13,7 +13,7 @@ from ovnloom.core.trace.network import LogicalNetwork
 from ovnloom.core.trace.walk import Packet, follow, framed
 from ovnloom.plugins.nat.agent import NatAgent
 from ovnloom.plugins.nat.model import OVN_EIPS
-from ovnloom.plugins.nat.rules import OVN_FIPS, RULES
+from ovnloom.plugins.nat.rules import OVN_DNAT_RULES, OVN_FIPS, RULES
 from ovnloom.plugins.service.model import SWITCH_LB_RULES
 from ovnloom.sdk import Key
 from ovnloom.sdk.node import NftRule
@@ -221,3 +221,11 @@ def test_other_external_subnets_drop_untranslated_replies_while_the_rule_exists(
     cluster.apply(dnat(ovnEip="public"))
     assert guarded() == ["external-blue"]
     assert leaves(cluster) == "public"
+
+
+def test_a_restart_deletes_many_tombstones_without_approval(cluster: FakeCluster) -> None:
+    for port in range(8000, 8060):
+        cluster.apply(dnat(internalPort=str(port)))
+    cluster.delete(OVN_DNAT_RULES, "d")
+    assert len(cluster.rows("Address_Set")) > 60
+    assert not any(name.startswith("untranslated.") for name in cluster.restarted().rows("Address_Set"))
