@@ -28,13 +28,10 @@ _PRIORITY = reserve_priority("ACL", 31510, "inner addresses that NAT has missed"
 
 
 class ExternalPort(NamedTuple):
-    """The port *name* by which the switch of the external *subnet* reaches a router. *interconnected*: Pods of the Vpc talk to those of
-    the Subnet with their own addresses.
-    """
+    """The port *name* by which the switch of the external *subnet* reaches a router."""
 
     subnet: str
     name: str
-    interconnected: bool = False
 
     def not_routed(self, family: int) -> Row:
         """The address set of the sources that open no connections with their own addresses here. The plugin ``nat`` owns and fills it."""
@@ -46,11 +43,7 @@ def external_ports(vpc: str, view: View, cluster: ClusterConfig) -> list[Externa
     found = view.get(VPCS, vpc)
     names = dict.fromkeys((cluster.external_subnet, *found.spec.extra_external_subnets)) if found else ()
     pairs = {name: view.vpc_ports(vpc, name) for name in names}
-    return [
-        ExternalPort(name, peer, bool((subnet := view.applied_subnet(name)) and subnet.on_router))
-        for name, (port, peer) in pairs.items()
-        if (lease := view.lease(port)) and lease.subnet == name
-    ]
+    return [ExternalPort(name, peer) for name, (port, peer) in pairs.items() if (lease := view.lease(port)) and lease.subnet == name]
 
 
 class Guard(NamedTuple):
@@ -68,9 +61,11 @@ class Guard(NamedTuple):
         for rows, elements in self._drops(self._own, targets, match or "tcp", not_routed=True) if protocol in ("", "tcp") else ():
             yield Tombstone(front, _TCP_GIVES_UP, rows, elements)
 
-    def elsewhere(self, targets: Collection[str], protocol: str = "", port: int = 0) -> Iterator[Row | SetElement]:
+    def elsewhere(self, view: View, targets: Collection[str], protocol: str = "", port: int = 0) -> Iterator[Row | SetElement]:
         """Return these beside policies that send all replies of *targets*, or of their *port*, to the Subnet."""
-        others = [other for other in self.ports if other.subnet != self.subnet and not other.interconnected]
+        subnets = {other: view.applied_subnet(other.subnet) for other in self.ports if other.subnet != self.subnet}
+        # Pods of an interconnected Subnet talk to the targets without NAT.
+        others = [other for other, subnet in subnets.items() if not (subnet and subnet.on_router)]
         for rows, elements in self._drops(others, targets, f"{protocol}.src == {port}" if protocol else "", not_routed=True):
             yield from rows
             yield from elements

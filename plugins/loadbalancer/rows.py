@@ -71,7 +71,7 @@ def against_leaks(frontend: Frontend, view: View, cluster: ClusterConfig) -> Ite
     for (protocol, port), addresses in targets.items():
         front = " ".join(udp_fronts) if protocol == "udp" else frontend.lease.text
         yield from guard.after(front, addresses, protocol, port)
-        yield from guard.elsewhere(addresses, protocol, port)
+        yield from guard.elsewhere(view, addresses, protocol, port)
 
 
 def source_range_acls(service: Service, lease: AddressLease, view: View) -> Iterator[Row]:

@@ -34,21 +34,21 @@ def of_rule(translation: Translation, view: View, cluster: ClusterConfig) -> Ite
             targets[front, protocol, number].append(address)
         for (front, protocol, number), addresses in targets.items():
             yield from guard.after(front, addresses, protocol, number)
-            yield from guard.elsewhere(addresses, protocol, number)
+            yield from guard.elsewhere(view, addresses, protocol, number)
         return
     for external_ip, internal_ip in translation.pairs:
         family = 6 if ":" in internal_ip else 4
         if isinstance(rule, OvnDnatRule):
             socket = [internal_ip], rule.protocol, int(rule.spec.internal_port)
             yield from guard.after(f"{external_ip}:{int(rule.spec.external_port)}", *socket)
-            yield from guard.elsewhere(*socket)
+            yield from guard.elsewhere(view, *socket)
         elif isinstance(rule, OvnFip):
             ports = [port for port in guard.ports if port.subnet == subnet or _has_default_route(port, family, translation, view, cluster)]
             yield from guard._replace(ports=ports).after(external_ip, [internal_ip])
             if translation.vpc == cluster.router:
-                yield from guard.elsewhere([internal_ip])
+                yield from guard.elsewhere(view, [internal_ip])
             elif not routing_of(translation.vpc, translation.external.subnet, translation.target.subnet, view, cluster).private_networks:
-                yield from guard._replace(ports=ports).elsewhere([internal_ip])
+                yield from guard._replace(ports=ports).elsewhere(view, [internal_ip])
             yield from guard.always(internal_ip)
         else:
             yield from (SetElement(port.not_routed(family).key, "addresses", internal_ip) for port in guard.ports if port.subnet == subnet)
