@@ -284,17 +284,26 @@ class _Comparison:
     ) -> Iterator[Op]:
         """Updates a column to which others than the row's owner contribute, element by element or key by key."""
         name = column.name
+        former = self._store.superseded_values(key, name) if retained else ()
+        withdrawn = {self._find(atom) for value in former for atom in (value if isinstance(value, Mapping) else _atoms(value))}
+
+        def may_remove(element: Any) -> bool:
+            """Whether one that no plugin contributes goes. Only those of unknown origin are retained."""
+            stays = element in retained and element not in withdrawn
+            self._retained_some |= stays
+            return not stays
+
         if isinstance(current, Mapping):
             entries = dict(own) if isinstance(own, Mapping) else {}
             entries |= {str(element): value for element, value in desired.elements(name).items()}
-            gone = tuple(k for k, value in current.items() if entries.get(k) != value and (k in entries or self._may_remove(k, retained)))
+            gone = tuple(k for k, value in current.items() if entries.get(k) != value and (k in entries or may_remove(k)))
             new: Any = {k: value for k, value in entries.items() if current.get(k) != value}
         else:
             elements = {self._find(e) for e in (*_atoms(own), *desired.elements(name))} - {None}
             gone = tuple(
                 Ref(e) if column.references else e
                 for e in sorted(current - elements)
-                if (not column.references or self._is_ours(column.references, e)) and self._may_remove(e, retained)
+                if (not column.references or self._is_ours(column.references, e)) and may_remove(e)
             )
             new = tuple(e for e in elements if e not in current)
         if gone or new:
@@ -307,12 +316,6 @@ class _Comparison:
         wanted = () if first is None else (self._atom(first),)
         if set(wanted) != set(current):
             yield Update(key.table, uuid, {column.name: wanted})
-
-    def _may_remove(self, element: Any, retained: Container[Any]) -> bool:
-        """Whether an element that no plugin contributes is removed."""
-        stays = element in retained
-        self._retained_some |= stays
-        return not stays
 
     # elements of columns
 

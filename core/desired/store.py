@@ -29,6 +29,7 @@ from ovnloom.core.desired.values import (
     SpecDefault,
     SubnetAddresses,
     Tombstone,
+    Value,
 )
 from ovnloom.core.kube.resource import Key
 from ovnloom.core.ovn.schema import OWNER_TAG
@@ -118,6 +119,7 @@ class Store:
         self._unpacker = Unpacker()
         self._contributions: dict[Key, Pairs[str, tuple[Packed, ...]]] = {}
         self.rows: dict[RowKey, DesiredRow] = {}
+        self.superseded: dict[RowKey, set[Packed]] = {}  # former definitions of rows, until the database has the present one
         self.fields: dict[Key, Pairs[Contributor, Packed]] = {}
         self.managed_objects: dict[Key, Pairs[Contributor, Packed]] = {}
         self.subnets: dict[str, dict[Contributor, SubnetAddresses]] = {}
@@ -171,6 +173,10 @@ class Store:
         """The entries of a map column that are contributed beside the row itself."""
         desired = self.rows.get(row)
         return {str(name): value for name, value in desired.elements(column).items()} if desired else {}
+
+    def superseded_values(self, row: RowKey, column: str) -> list[Value]:
+        """What the owner of *row* wanted in *column* before, and the database may still have."""
+        return [cast("Row", self._unpacker.unpack(packed)[0]).columns.get(column, ()) for packed in self.superseded.get(row, ())]
 
     def outermost_row(self, row: RowKey) -> RowKey:
         """The outermost row around *row* that the same contributor owns; *row* itself if its parent belongs to another."""
@@ -293,6 +299,8 @@ class Store:
         now = desired.packed_definition
         if before is None or now is None or before[1] != now[1]:
             changes.diff_targets[DiffTarget(key)] = None
+            if before:
+                self.superseded.setdefault(key, set()).add(before[1])
         elif before[0] != now[0]:  # the same row has another owner: its elements need not be compared for that
             changes.diff_targets[DiffTarget(key, *OWNER_TAG_ENTRY)] = None
         if packed is None:

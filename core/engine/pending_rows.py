@@ -197,6 +197,9 @@ class PendingRows:
 
     def _mark_done(self, key: Key, diff_targets: Collection[DiffTarget]) -> None:
         """The database has *diff_targets* as desired."""
+        for row, column, _ in diff_targets if self._store.superseded else ():
+            if not column:
+                self._store.superseded.pop(row, None)
         if left := self._left_out.get(key):
             for diff_target in diff_targets:
                 left.pop(diff_target, None)

@@ -3,10 +3,15 @@
 from __future__ import annotations
 
 import re
+from collections.abc import Iterable
 from typing import Any, cast
 
-from ovnloom.core.desired.values import RowKey
-from ovnloom.core.kube.kinds import NAMESPACES, PODS
+import pytest
+
+from ovnloom.core.desired.values import Contribution, ParentColumn, Row, RowKey
+from ovnloom.core.hooks import hookimpl
+from ovnloom.core.kube.kinds import NAMESPACES, PODS, Namespace
+from ovnloom.core.kube.resource import Object
 from ovnloom.core.ovn.ops import Insert
 from ovnloom.core.testing import FakeCluster, pod
 from ovnloom.plugins.node.plugin import NodePlugin
@@ -194,3 +199,27 @@ def test_foreign_rows_are_never_ours_to_delete() -> None:
     assert {name: dict(row) for name, row in again.rows("Logical_Switch").items() if name != "n0"} == before
     row = again.database.replica.by_key(RowKey("Logical_Switch", "neutron-1f6a"))
     assert row == "00000000-0000-0000-0000-0000000000f1"
+
+
+class Ports(Switches):
+    """A port for each Namespace, with its labels in a set and in a map."""
+
+    @hookimpl
+    def desired_state(self, obj: Object) -> Iterable[Contribution]:
+        yield from super().desired_state(obj)
+        if isinstance(obj, Namespace) and obj.metadata.name == "new":
+            labels = dict(obj.metadata.labels)
+            columns: dict[str, Any] = {"port_security": frozenset(labels), "options": labels} if labels else {}
+            yield Row("Logical_Switch_Port", {"name": "port", **columns}, ParentColumn(RowKey("Logical_Switch", "new"), "ports"))
+
+
+@pytest.mark.parametrize("reason", ["DeletionsHeld", "PluginNotInstalled"])
+def test_an_owner_removes_its_own_elements_while_those_of_others_stay(reason: str) -> None:
+    world = bereft(full(100, Ports), 40) if reason == "DeletionsHeld" else FakeCluster(Ports, database=full(1, Others).database)
+    world.apply(namespace("new", a="1", b="2"))
+    assert [failure.reason for failure in world.failures] == [reason]
+    for removed, labels in (("b", {"a": "1"}), ("a", {})):
+        world.apply(namespace("new") | {"metadata": {"name": "new", "labels": {removed: None}}})
+        port = world.rows("Logical_Switch_Port")["port"]
+        assert (set(port.get("port_security", ())), port.get("options", {})) == (set(labels), labels)
+    assert not world.engine.store.superseded
