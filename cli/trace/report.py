@@ -46,7 +46,7 @@ def _lines(comparison: TraceComparison) -> Iterator[str]:
     for hop, onward in comparison.beyond:
         yield f"then{' dropped' if hop.dropped else ''}: {hop.message}"
         yield from _path("desired from there", onward) if onward else ()
-    yield from _conclusion(comparison.journey, comparison.alternatives)
+    yield from _conclusion(comparison)
     asked = ", ".join(["desired state", *(result.by for result in comparison.results)])
     yield f"agree: {AGREED[comparison.agree]} ({asked})"
 
@@ -57,16 +57,25 @@ def _desired_verdict(comparison: TraceComparison) -> Verdict:
     return comparison.desired.verdict if verdict is Verdict.UNKNOWN else verdict
 
 
-def _conclusion(journey: Journey, alternatives: Sequence[Outcome]) -> Iterator[str]:
-    outcome = journey.outcome
+def _contradiction(comparison: TraceComparison) -> ComparedResult | None:
+    """The source nearest to the real packet that loses what should pass, or passes what should not."""
+    wrong = (result for result in reversed(comparison.results) if result.agrees is False)
+    return next((result for result in wrong if result.verdict.passes != comparison.desired.verdict.passes), None)
+
+
+def _conclusion(comparison: TraceComparison) -> Iterator[str]:
+    journey, outcome = comparison.journey, comparison.journey.outcome
     if journey.reply:
         yield f"target: {_receiver(outcome)} sees the source {outcome.seen}"
         yield from _reply(journey.reply, outcome)
     yield from (f"assumed: {sentence}" for sentence in journey.assumed)
     yield from (f"warning: {sentence}" for sentence in journey.warnings)
     condition = f", if the physical network has a route to {journey.needs_route}" if journey.needs_route and outcome.verdict.passes else ""
-    yield f"verdict: {outcome.verdict.value}{condition}" + (f": {outcome.reason}" if outcome.reason else "")
-    for other in alternatives:
+    verdict = f"{outcome.verdict.value}{condition}" + (f": {outcome.reason}" if outcome.reason else "")
+    if live := _contradiction(comparison):
+        verdict = f"{live.verdict.value} according to {live.by}, but should be {verdict}"
+    yield f"verdict: {verdict}"
+    for other in comparison.alternatives:
         if (other.verdict, other.seen) != (outcome.verdict, outcome.seen):
             yield f"  by another endpoint or next hop: {other.verdict.value}: {other.reason or f'{_receiver(other)} sees {other.seen}'}"
 
@@ -155,6 +164,7 @@ def json(comparison: TraceComparison) -> str:
         },
         "notes": comparison.notes,
         **verdict_as_json(comparison.journey, comparison.alternatives),
+        **({"verdict": live.verdict.value, "reason": f"according to {live.by}"} if (live := _contradiction(comparison)) else {}),
         "desired": {
             "verdict": _desired_verdict(comparison).value,
             "port": path.port,

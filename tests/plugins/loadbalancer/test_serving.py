@@ -12,8 +12,8 @@ from ovnloom.core.trace.network import LogicalNetwork
 from ovnloom.core.trace.walk import Packet, PacketPath, Verdict, follow, framed
 from ovnloom.plugins.loadbalancer.model import SERVICES, SOURCE_RANGES
 from ovnloom.plugins.loadbalancer.plugin import LoadBalancerPlugin
-from ovnloom.sdk.names import EXTERNAL_SUBNET
-from ovnloom.sdk.testing import FakeCluster, counts, pod
+from ovnloom.sdk.names import EXTERNAL_SUBNET, USERSPACE_DATAPATH
+from ovnloom.sdk.testing import FakeCluster, counts, node, pod
 from tests.cli.test_trace import tracer
 from tests.plugins.loadbalancer.words import DUAL, FIRST, FIRST6, GATEWAY, balanced, connected, ingress, on_router, records, told
 from tests.plugins.service.words import endpoint, piece, service, vips
@@ -39,6 +39,13 @@ def test_hosts_outside_and_pods_reach_it(namespace: str, mode: str) -> None:
         assert (path.verdict, path.port) == (Verdict.ALLOWED, f"web.{namespace}")
     assert traced(cluster, FAR, f"{FIRST}:81").verdict is Verdict.NOBODY
     assert f"{FIRST}:80" not in vips(cluster, f"{namespace}/web:tcp"), "no switch has the address twice"
+
+
+def test_it_names_the_limits_of_the_userspace_datapath() -> None:
+    cluster = connected(balanced("web"))
+    assert "userspace" not in told(cluster)
+    cluster.apply(node("n1", annotations={USERSPACE_DATAPATH: "true"}))
+    assert "Pods behind the NAT of another Vpc" in told(cluster)
 
 
 def test_replies_to_hosts_on_an_interconnected_vlan_leave_by_the_external_port() -> None:
