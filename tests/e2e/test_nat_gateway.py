@@ -89,10 +89,6 @@ def check_rules(cluster: Cluster, db: Pod, family: str) -> None:
     assert f"{OUTSIDE[family]}{FLOATING}" in cluster.inside(db, *curl(f"{OUTSIDE[family]}{FLOATING}", PORT, "clientip"))
 
 
-def test_each_kind_of_rule(cluster: Cluster, db: Pod, family: str) -> None:
-    check_rules(cluster, db, family)
-
-
 def test_the_rules_outlive_the_active_pod(cluster: Cluster, db: Pod) -> None:
     def active() -> str:
         return str(cluster.get("vpc-nat-gateways", NAME)["status"]["activePod"])

@@ -1,10 +1,9 @@
-"""Addresses of the data centre that lead to Pods, and that hosts there see. A Vpc of its own, and the default one."""
+"""External addresses of a custom Vpc: what the test of all paths does not try."""
 
 from __future__ import annotations
 
 import json
 from collections.abc import Iterator
-from contextlib import suppress
 
 import pytest
 
@@ -14,7 +13,7 @@ from ovnloom.sandbox.command import CommandFailed, run
 from tests.e2e.cluster import AGNHOST, PORT, Cluster, Json, namespace_spec, pod_spec, subnet_spec
 
 NAMESPACE, HOST, GATEWAY = "e2e-outside", "172.28.10.253", "172.28.10.254"
-FOR_ONE, FOR_ALL, FOR_PORTS, BY_NOTE, FROM_NOTE = (f"172.28.10.{number}" for number in range(150, 155))
+FOR_ONE, FOR_ALL, FOR_PORTS = (f"172.28.10.{number}" for number in range(150, 153))
 
 
 def custom(kind: str, name: str, **spec: object) -> Json:
@@ -33,7 +32,6 @@ RULES = [
     *(custom("OvnEip", f"e2e-{name}", v4Ip=address) for name, address in (("one", FOR_ONE), ("all", FOR_ALL), ("ports", FOR_PORTS))),
     custom("OvnFip", "e2e-one", ovnEip="e2e-one", ipName=f"web.{NAMESPACE}"),
     custom("OvnSnatRule", "e2e-all", ovnEip="e2e-all", vpcSubnet="e2e-inside"),
-    custom("OvnDnatRule", "e2e-port", ovnEip="e2e-ports", ipName=f"db.{NAMESPACE}", externalPort="80", internalPort=str(PORT)),
     custom(
         "RouterLBRule",
         "e2e-balanced",
@@ -68,11 +66,6 @@ def answer(cluster: Cluster, where: str) -> str:
     return run(datacentre.on_host(cluster.plan, "vlan10", "curl", "-s", "-m", "2", f"http://{where}"), timeout=60)
 
 
-def test_who_is_reached_from_outside(outside: Cluster) -> None:
-    for where, name in ((f"{FOR_ONE}:{PORT}", "web"), (f"{FOR_PORTS}:80", "db"), (f"{FOR_PORTS}:81", "web")):
-        outside.eventually(lambda: answer(outside, f"{where}/hostname") == name, f"{name} at {where}")  # noqa: B023  # it is asked here
-
-
 def test_a_balanced_port_is_changed(outside: Cluster) -> None:
     change = [{"op": "replace", "path": "/spec/ports/0/port", "value": 82}]
     outside.eventually(lambda: answer(outside, f"{FOR_PORTS}:81/hostname") == "web", "the old port")
@@ -85,7 +78,8 @@ def test_a_balanced_port_is_changed(outside: Cluster) -> None:
 def test_who_is_seen_by_others(outside: Cluster) -> None:
     """A Pod that asks another one by its address outside."""
     db = outside.pod(NAMESPACE, "db")
-    assert outside.inside(db, "curl", "-s", "-m", "30", f"http://{FOR_ONE}:{PORT}/clientip").startswith(FOR_ALL)
+    ask = ("curl", "-s", "-m", "5", f"http://{FOR_ONE}:{PORT}/clientip")
+    outside.eventually(lambda: outside.inside(db, *ask).startswith(FOR_ALL), "the address of its OvnSnatRule")
 
 
 def test_the_cable_of_the_gateway_node_is_pulled(outside: Cluster) -> None:
@@ -104,28 +98,3 @@ def test_the_cable_of_the_gateway_node_is_pulled(outside: Cluster) -> None:
     finally:
         set_port_of_switch("up")
         outside.eventually(lambda: not not_ready(), f"{node} back in the ProviderNetwork")
-
-
-def test_annotations_of_pods_in_the_default_vpc(outside: Cluster, namespace: str) -> None:
-    outside.kubectl("patch", "vpc", "ovn-cluster", "--type=merge", "-p", json.dumps({"spec": {"enableExternal": True}}))
-    outside.kubectl("annotate", "subnet", "external", f"ovnloom.io/namespaces={namespace}")
-    try:
-        outside.run_pods(
-            namespace,
-            pod_spec(namespace, "reached", image=AGNHOST, notes={f"{ANNOTATION}eip": BY_NOTE}),
-            pod_spec(namespace, "seen", image=AGNHOST, notes={f"{ANNOTATION}snat": FROM_NOTE}),
-        )
-        outside.eventually(lambda: answer(outside, f"{BY_NOTE}:{PORT}/hostname") == "reached", "the Pod at its address outside")
-        seen = outside.pod(namespace, "seen")
-        ask = ("curl", "-s", "-m", "5", f"http://{BY_NOTE}:{PORT}/clientip")
-        outside.eventually(lambda: outside.inside(seen, *ask).startswith(f"{seen.addresses['4']}:"), "the Pod's own address within its Vpc")
-
-        def host_has_answered() -> bool:
-            with suppress(CommandFailed):  # nothing listens there
-                outside.inside(seen, "curl", "-s", "-m", "2", f"http://{HOST}:9")
-            return "lladdr" in run(datacentre.on_host(outside.plan, "vlan10", "ip", "neighbour", "show", FROM_NOTE), timeout=60)
-
-        outside.eventually(host_has_answered, "the Pod's external address at a host")
-    finally:
-        outside.delete("pod", "reached", "seen", namespace=namespace)
-        outside.kubectl("patch", "vpc", "ovn-cluster", "--type=merge", "-p", json.dumps({"spec": {"enableExternal": None}}))

@@ -7,7 +7,6 @@ from collections.abc import Iterator
 import pytest
 
 from ovnloom.core.names import ANNOTATION
-from ovnloom.sandbox.plan import OUTSIDE, management, management6
 from tests.e2e.cluster import AGNHOST, PORT, Cluster, Json, Pod, curl, namespace_spec, pod_spec, subnet_spec
 
 NAMESPACE = "e2e-services"
@@ -39,28 +38,11 @@ def seen(answer: str) -> str:
     return answer.rpartition(":")[0].strip("[]")
 
 
-def test_a_host_outside_keeps_its_address(cluster: Cluster, web: Pod, family: str) -> None:
-    answer = cluster.outside(*curl(cluster.node_address(web.node, family), NODE_PORT, "clientip"))
-    assert seen(answer) == (management if family == "4" else management6)(OUTSIDE)
-
-
-def test_another_node_keeps_its_address(cluster: Cluster, web: Pod, family: str) -> None:
-    answer = cluster.on("node1", *curl(cluster.node_address(web.node, family), NODE_PORT, "clientip"))
-    assert seen(answer) == cluster.node_address("node1", family)
-
-
 def test_a_node_keeps_its_address_when_it_asks_itself(cluster: Cluster, web: Pod, family: str) -> None:
     """Also where the pod is on another node: kube-proxy leaves no node without an answer."""
     for node in ("node1", web.node):
         address = cluster.node_address(node, family)
         assert seen(cluster.on(node, *curl(address, NODE_PORT, "clientip"))) == address
-
-
-def test_pods_of_any_node_are_answered(cluster: Cluster, web: Pod, family: str) -> None:
-    request = curl(cluster.node_address(web.node, family), NODE_PORT, "hostname")
-    clients = [pod_spec(NAMESPACE, f"client{family}-{node}", node=node, image=AGNHOST) for node in {"node1", web.node}]
-    for client in cluster.run_pods(NAMESPACE, *clients):
-        assert cluster.inside(client, *request) == "web"
 
 
 def test_a_node_reaches_a_pod_of_another_node_from_any_port(cluster: Cluster, web: Pod, family: str) -> None:

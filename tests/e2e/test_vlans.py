@@ -103,14 +103,6 @@ def remove(cluster: Cluster) -> None:
     cluster.kubectl("delete", "--ignore-not-found", "--now", "-f", "-", stdin=text)
 
 
-def test_pods_and_hosts_of_a_vlan_reach_each_other(scene: Scene) -> None:
-    scene.from_host(10, scene.printer, scene.desk)
-    scene.from_host(20, scene.till)
-    said = scene.from_pod(scene.desk, [*scene.host(10), *scene.host(10, GATEWAY), *scene.printer.addresses.values()])
-    assert set(re.findall(r"ttl=\d+", said)) == {"ttl=64"}
-    scene.from_pod(scene.till, scene.host(20))
-
-
 def test_the_gateway_leads_to_other_vlans_and_nodes(scene: Scene) -> None:
     nodes = [scene.cluster.node_address("node3", family) for family in scene.cluster.families]
     said = scene.from_pod(scene.till, [*scene.host(10), *scene.desk.addresses.values(), *nodes])

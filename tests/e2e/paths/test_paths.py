@@ -18,15 +18,14 @@ from tests.e2e.paths.report import report
 from tests.e2e.paths.site import Site
 from tests.e2e.paths.table import covering
 from tests.e2e.paths.traces import disagreements
-from tests.thorough import on_demand
+from tests.thorough import FULL, on_demand
 
 BATCHES = 3  # of triples, so that the nodes have room for their Pods
 ROUNDS = 6  # of six seconds each at least: time for rules and health checks to reach all nodes
-pytestmark = on_demand
 Batch = tuple[Site, changes.Pairs]
 
 
-@pytest.fixture(scope="module", params=["pairs", *(f"triples-{number}" for number in range(BATCHES))])
+@pytest.fixture(scope="module", params=["pairs", *(f"triples-{number}" for number in range(BATCHES) if FULL)])
 def batch(cluster: Cluster, request: pytest.FixtureRequest) -> Iterator[Batch]:
     pods = covering(2) if request.param == "pairs" else covering(3)[int(request.param[-1]) :: BATCHES]
     network = Network([target for targets in pods for target in targets], cluster.families, cluster.plan.nodes)
@@ -61,11 +60,13 @@ def test_requests_and_replies_arrive(batch: Batch) -> None:
     assert not wrong, report(wrong, cases)
 
 
+@on_demand
 def test_open_connections_follow_a_change(batch: Batch) -> None:
     site, pairs = batch
     follow_changes(site, pairs)
 
 
+@on_demand
 def test_each_kind_of_rule_changes_by_itself(batch: Batch, record: Callable[[str, object], None]) -> None:
     site, pairs = batch
     record("seconds until the old target gets nothing", {pair[0].target.way_in: follow_changes(site, [pair]) for pair in pairs})
