@@ -43,14 +43,14 @@ def frames(interface: PodInterface) -> Iterator[bytes]:
     mac = bytes.fromhex(interface.mac.replace(":", ""))
     for spelled in interface.addresses:
         address = ipaddress.ip_interface(spelled).ip
-        yield _arp(mac, address.packed) if address.version == 4 else _advertisement(mac, address.packed)
+        yield _arp(mac, address.packed) if address.version == 4 else advertisement(mac, address.packed)
 
 
 def _arp(mac: bytes, address: bytes) -> bytes:
     return _BROADCAST + mac + struct.pack("!HHHBBH", ARP, 1, 0x0800, 6, 4, 1) + mac + address + bytes(6) + address
 
 
-def _advertisement(mac: bytes, address: bytes) -> bytes:
+def advertisement(mac: bytes, address: bytes) -> bytes:
     source = b"\xfe\x80" + bytes(6) + bytes([mac[0] ^ 2]) + mac[1:3] + b"\xff\xfe" + mac[3:]  # RFC 4291, appendix A
     rest = struct.pack("!I", _OVERRIDE) + address + bytes([_TARGET_LINK_LAYER, 1]) + mac
     packet = icmpv6(_ADVERTISEMENT, source, ipaddress.IPv6Address("ff02::1").packed, rest)

@@ -14,7 +14,7 @@ from typing import Any
 
 import structlog
 
-from ovnloom.agent import conflist, fragments, ovs, server, stale_connections
+from ovnloom.agent import conflist, fragments, nat_announcements, ovs, server, stale_connections
 from ovnloom.agent.attach import Attaching
 from ovnloom.agent.attachment import PublishedAttachment
 from ovnloom.agent.cni import CniHandler
@@ -353,6 +353,7 @@ class Agent:
             tasks.create_task(RaGuard(self.switch).run())
             tasks.create_task(fragments.run(self.switch))
             tasks.create_task(stale_connections.run(self.switch))
+            tasks.create_task(nat_announcements.run(self.switch))
             tasks.create_task(NodeAnnotations(self.client, self.nodes, self._options.node_name, self.switch, self.host, self.objects).run())
             self.host.changes.listen(self.objects.changed)
             if not self._options.non_primary:  # else the first plugin says it

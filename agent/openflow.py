@@ -9,7 +9,7 @@ import struct
 from collections.abc import Mapping
 from typing import NamedTuple
 
-HELLO, ERROR, ECHO_REQUEST, ECHO_REPLY, FLOW_REMOVED = 0, 1, 2, 3, 11
+HELLO, ERROR, ECHO_REQUEST, ECHO_REPLY, EXPERIMENTER, FLOW_REMOVED, PACKET_OUT = 0, 1, 2, 3, 4, 11, 13
 _SET_CONFIG, _FLOW_MOD, _SET_ASYNC = 9, 14, 28
 _ADD, _DELETE, _NOBODY = 0, 3, 0xFFFFFFFF
 _TELL_REMOVAL = 1
@@ -17,22 +17,31 @@ HEADER = struct.Struct("!BBHI")  # version, type, length of the whole message, n
 
 _BASIC, _NICIRA = 0x8000, 1
 # Fields of packets: class and number in OXM, and the size in bytes. A field comes after those that it depends on.
-_FIELDS = {
+FIELDS = {
     "in_port": (_BASIC, 0, 4),
     "metadata": (_BASIC, 2, 8),
+    "eth_dst": (_BASIC, 3, 6),
     "eth_type": (_BASIC, 5, 2),
     "ip_proto": (_BASIC, 10, 1),
+    "ipv4_src": (_BASIC, 11, 4),
+    "ipv4_dst": (_BASIC, 12, 4),
     "udp_src": (_BASIC, 15, 2),
     "udp_dst": (_BASIC, 16, 2),
     "icmpv4_type": (_BASIC, 19, 1),
+    "ipv6_src": (_BASIC, 26, 16),
+    "ipv6_dst": (_BASIC, 27, 16),
     "icmpv6_type": (_BASIC, 29, 1),
+    "nd_target": (_BASIC, 31, 16),
     "tunnel_id": (_BASIC, 38, 8),
     "reg0": (_NICIRA, 0, 4),
     "reg10": (_NICIRA, 10, 4),
     "reg13": (_NICIRA, 13, 4),
+    "reg14": (_NICIRA, 14, 4),
+    "reg15": (_NICIRA, 15, 4),
     "ip_frag": (_NICIRA, 26, 1),
     "ct_state": (_NICIRA, 105, 4),
     "ct_zone": (_NICIRA, 106, 2),
+    "ct_mark": (_NICIRA, 107, 4),
 }
 
 
@@ -82,6 +91,21 @@ def delete(cookie: int) -> bytes:
     return _flow_mod(Flow(cookie, 0, {}), _DELETE, 0, b"", mask=2**64 - 1)
 
 
+def packet_out(actions: bytes, frame: bytes) -> bytes:
+    """The body of that message."""
+    controller = 0xFFFFFFFD
+    return struct.pack("!IIH6x", _NOBODY, controller, len(actions)) + actions + frame
+
+
+def encoded_match(match: Match) -> bytes:
+    return tlv(1, b"".join(_field(name, match[name]) for name in FIELDS if name in match))
+
+
+def tlv(kind: int, value: bytes) -> bytes:
+    """Type, length and value, with padding."""
+    return struct.pack("!HH", kind, 4 + len(value)) + value + bytes(-(4 + len(value)) % 8)
+
+
 def set_field(name: str, value: int | Bits) -> bytes:
     field = _field(name, value)
     return _extension(33, field + bytes(-(10 + len(field)) % 8))  # the standard action takes no mask in this version
@@ -111,7 +135,7 @@ def ct_clear() -> bytes:
 
 
 def _stack(subtype: int, name: str) -> bytes:
-    group, number, size = _FIELDS[name]
+    group, number, size = FIELDS[name]
     return _extension(subtype, struct.pack("!2xHBBH6x", group, number << 1, size, 8 * size))
 
 
@@ -120,15 +144,12 @@ def _extension(subtype: int, body: bytes) -> bytes:
 
 
 def _flow_mod(flow: Flow, command: int, flags: int, instructions: bytes, *, mask: int = 0) -> bytes:
-    fields = b"".join(_field(name, flow.match[name]) for name in _FIELDS if name in flow.match)
-    match = struct.pack("!HH", 1, 4 + len(fields)) + fields
-    match += bytes(-len(match) % 8)
     head = struct.pack("!QQBBHHHIIIH2x", flow.cookie, mask, flow.table, command, 0, 0, flow.priority, _NOBODY, _NOBODY, _NOBODY, flags)
-    return message(_FLOW_MOD, head + match + instructions)
+    return message(_FLOW_MOD, head + encoded_match(flow.match) + instructions)
 
 
 def _field(name: str, value: int | Bits) -> bytes:
-    group, number, size = _FIELDS[name]
+    group, number, size = FIELDS[name]
     masked = isinstance(value, Bits)
     body = b"".join(part.to_bytes(size, "big") for part in (value if isinstance(value, Bits) else (value,)))
     return struct.pack("!HBB", group, number << 1 | masked, len(body)) + body

@@ -17,31 +17,29 @@ import struct
 from collections import Counter
 from collections.abc import Iterator
 from itertools import product
-from pathlib import Path
 from typing import NamedTuple
 
-import structlog
-
-from ovnloom.agent import openflow
+from ovnloom.agent import flow_monitor
+from ovnloom.agent.flow_monitor import ADDED, REMOVED, Pattern, Send, Update
+from ovnloom.agent.openflow import EXPERIMENTER, Bits, tlv
 from ovnloom.agent.ovs import Switch
-from ovnloom.core.desired.host import BRIDGE
-from ovnloom.core.kube import backoff
-
-log = structlog.get_logger()
 
 # Each deletion walks the datapath's whole table. If more changes at once, a gateway port has moved or the node has joined a Vpc.
 MOST_AT_ONCE = 100
 _REVALIDATED = (0.3, 1.0, 4.0)  # seconds after a change, on an idle, a busy and an overloaded switch
-_LONGEST_PAUSE = 10.0  # seconds between two connections
-_VERSION = 5  # OpenFlow 1.4, the first with flow monitors
-_EXPERIMENTER, _MULTIPART_REQUEST, _MULTIPART_REPLY, _FLOW_MONITOR = 4, 18, 19, 16
-_ADDED, _REMOVED, _MODIFIED, _PAUSED, _RESUMED = 1, 2, 3, 5, 6  # events of a monitor; 0 is for flows that are there
 _NICIRA, _CT_FLUSH = 0x2320, 32
 _ORIGINAL, _REPLY, _MARK, _MARK_MASK = 0, 1, 3, 4  # properties of that message
 _SOURCE, _DESTINATION, _SOURCE_PORT, _DESTINATION_PORT = range(4)  # of its tuples
 _BALANCED = 2  # in ct_mark: OVN's bit for connections of load balancers
-_BASIC, _REGISTERS = 0x8000, range(16)  # the class of OpenFlow's own fields; fields of the class 1
-_IP_SOURCE, _IP_DESTINATION, _UDP_DESTINATION = (11, 26), (12, 27), (16,)
+_TRACKED = 0x20  # in ct_state
+_REGISTERS = range(16)  # fields of the class 1
+_PATTERNS = (
+    Pattern({"ct_state": Bits(0, _TRACKED)}),
+    *(
+        Pattern({"eth_type": ethertype, "ip_proto": socket.IPPROTO_UDP, "ct_mark": Bits(_BALANCED, _BALANCED)}, instructions=False)
+        for ethertype in (0x0800, 0x86DD)
+    ),
+)
 _SOURCE_NAT = re.compile(rb"\0\0\x23\x20\0\x24\0\0\0\x01\0(?:[\x01\x03](.{4})|[\x04\x0c](.{16}))", re.DOTALL)  # the action nat(src=…)
 
 
@@ -69,43 +67,38 @@ class Backend(NamedTuple):
 Target = Translation | Backend
 
 
-class Targets:
-    """What the updates of the flow monitors say. Pure."""
+class _Targets:
+    """It starts without a memory: a new switch has no flows yet, but its connections are valid."""
 
-    def __init__(self) -> None:
+    def __init__(self, send: Send) -> None:
+        self._send = send
         self._by_flow: dict[bytes, Target] = {}
         self._flows: Counter[Target] = Counter()  # of each target
         self._users: Counter[Target] = Counter()  # of each VIP and external address
         self._candidates: set[Target] = set()
-        self._paused = False  # the switch holds back additions
 
-    def update(self, updates: bytes) -> None:
-        while updates:
-            length, event = struct.unpack_from("!HH", updates)
-            update, updates = updates[:length], updates[length:]
-            if event in (_PAUSED, _RESUMED):
-                self._paused = event == _PAUSED
-            elif event <= _MODIFIED:
-                end = 24 + int.from_bytes(update[26:28], "big")  # of the match
-                flow = update[4:5] + update[10:12] + update[24:end]  # table, priority, match
-                if before := self._by_flow.pop(flow, None):
-                    self._count(before, -1)
-                    self._candidates.add(before)
-                if event != _REMOVED and (target := _target(update[28:end], update[end:])):
-                    if event == _ADDED and isinstance(target, Backend) and not self._users[target.unbalanced]:
-                        self._candidates.add(target.unbalanced)
-                    self._by_flow[flow] = target
-                    self._count(target, 1)
+    def update(self, update: Update) -> None:
+        if before := self._by_flow.pop(update.flow, None):
+            self._count(before, -1)
+            self._candidates.add(before)
+        if update.event != REMOVED and (target := _target(update)):
+            if update.event == ADDED and isinstance(target, Backend) and not self._users[target.unbalanced]:
+                self._candidates.add(target.unbalanced)
+            self._by_flow[update.flow] = target
+            self._count(target, 1)
 
-    def take_stale(self) -> list[Target]:
-        """Those whose connections have become stale since the last call."""
-        if self._paused:
-            return []
-        stale, self._candidates = [target for target in self._candidates if self.is_stale(target)], set()
-        kinds = ([target for target in stale if isinstance(target, kind)] for kind in (Translation, Backend))
-        return [target for some in kinds if len(some) <= MOST_AT_ONCE for target in some]
+    def settled(self) -> None:
+        stale, self._candidates = [target for target in self._candidates if self._is_stale(target)], set()
+        for kind in (Translation, Backend):
+            some = [target for target in stale if isinstance(target, kind)]
+            for target, delay in product(some, _REVALIDATED) if len(some) <= MOST_AT_ONCE else ():
+                asyncio.get_running_loop().call_later(delay, self._delete, target)
 
-    def is_stale(self, target: Target) -> bool:
+    def _delete(self, target: Target) -> None:
+        for deletion in _deletions(target) if self._is_stale(target) else ():
+            self._send(EXPERIMENTER, deletion)
+
+    def _is_stale(self, target: Target) -> bool:
         """The connections of a block cannot be told from others with the same external address."""
         is_block = isinstance(target, Translation) and not target.internal
         return not (self._users if is_block else self._flows)[target]
@@ -120,74 +113,14 @@ class Targets:
 
 async def run(switch: Switch) -> None:
     """Runs until cancelled."""
-    path, failures = Path(switch.endpoint.removeprefix("unix:")).with_name(f"{BRIDGE}.mgmt"), 0
-    loop = asyncio.get_running_loop()
-    while True:
-        await switch.changes.wait_until(lambda: switch.connected and BRIDGE in switch.bridges)
-        began = loop.time()
-        try:
-            reader, writer = await asyncio.open_unix_connection(path)
-            try:
-                await _follow(reader, writer)
-            finally:
-                writer.close()
-        except (OSError, asyncio.IncompleteReadError) as error:
-            log.warning("stale_connections.interrupted", socket=str(path), reason=str(error))
-        except Exception:  # pods come and go all the same
-            log.exception("stale_connections.failed")
-        failures = 1 if loop.time() - began > _LONGEST_PAUSE else failures + 1
-        await asyncio.sleep(backoff.delay(failures, first=0.2, most=_LONGEST_PAUSE))
-
-
-async def _follow(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
-    """It starts without a memory: a new switch has no flows yet, but its connections are valid.
-
-    Nothing is deleted before the switch has answered an echo. By then it has told a whole change, which may remove and add one flow.
-    """
-    targets, awaits_echo, loop = Targets(), False, asyncio.get_running_loop()
-
-    def delete(target: Target) -> None:
-        if targets.is_stale(target) and not writer.is_closing():
-            writer.write(b"".join(_deletions(target)))
-
-    writer.write(_message(openflow.HELLO) + _monitors())
-    while True:
-        _, kind, length, number = openflow.HEADER.unpack(await reader.readexactly(openflow.HEADER.size))
-        body = await reader.readexactly(length - openflow.HEADER.size)
-        if kind == openflow.ECHO_REQUEST:
-            writer.write(_message(openflow.ECHO_REPLY, body, number))
-        elif kind == openflow.ERROR:
-            log.error("stale_connections.refused", error=body[:4].hex())
-        elif kind == _MULTIPART_REPLY:
-            targets.update(body[8:])
-            if not awaits_echo:
-                writer.write(_message(openflow.ECHO_REQUEST))
-            awaits_echo = True
-        elif kind == openflow.ECHO_REPLY:
-            awaits_echo = False
-            for target, delay in product(targets.take_stale(), _REVALIDATED):
-                loop.call_later(delay, delete, target)
-
-
-def _monitors() -> bytes:
-    """Asks for all flows that match ``ct_state=-trk``, with their instructions, and for those of balanced UDP, and for each change."""
-    everything, without_instructions, anywhere, all_tables = 0x1F, 0x07, 0xFFFFFFFF, 0xFF
-    untracked, balanced = (
-        struct.pack("!HBBII", 1, 105 << 1 | 1, 8, 0, 0x20),
-        struct.pack("!HBBII", 1, 107 << 1 | 1, 8, _BALANCED, _BALANCED),
-    )
-    udp = (struct.pack("!HBBHHBBB", _BASIC, 5 << 1, 2, ethertype, _BASIC, 10 << 1, 1, socket.IPPROTO_UDP) for ethertype in (0x0800, 0x86DD))
-    request = struct.pack("!HH4x", _FLOW_MONITOR, 0)
-    for number, (flags, match) in enumerate([(everything, untracked), *((without_instructions, each + balanced) for each in udp)], 1):
-        request += struct.pack("!IIIHBB", number, anywhere, anywhere, flags, all_tables, 0) + _property(1, match)
-    return _message(_MULTIPART_REQUEST, request)
+    await flow_monitor.run(switch, "stale connections", _PATTERNS, _Targets)
 
 
 def _deletions(gone: Target) -> Iterator[bytes]:
     """Of a translation: for connections that went out with the external address, and for those that came in by it."""
     if isinstance(gone, Backend):
-        original = _address(_DESTINATION, gone.vip) + _property(_DESTINATION_PORT, gone.vip_port)
-        reply = _address(_SOURCE, gone.address) + _property(_SOURCE_PORT, gone.port)
+        original = _address(_DESTINATION, gone.vip) + tlv(_DESTINATION_PORT, gone.vip_port)
+        reply = _address(_SOURCE, gone.address) + tlv(_SOURCE_PORT, gone.port)
         yield _deletion({_ORIGINAL: original, _REPLY: reply}, socket.IPPROTO_UDP, balanced_too=True)
         return
     internal, external = _address(_SOURCE, gone.internal), _address(_DESTINATION, gone.external)
@@ -197,52 +130,25 @@ def _deletions(gone: Target) -> Iterator[bytes]:
 
 
 def _deletion(tuples: dict[int, bytes], protocol: int = 0, *, balanced_too: bool = False) -> bytes:
-    properties = b"".join(_property(direction, bytes(4) + ends) for direction, ends in tuples.items() if ends)
+    properties = b"".join(tlv(direction, bytes(4) + ends) for direction, ends in tuples.items() if ends)
     if not balanced_too:
-        properties += _property(_MARK, struct.pack("!I", 0)) + _property(_MARK_MASK, struct.pack("!I", _BALANCED))
-    return _message(_EXPERIMENTER, struct.pack("!IIB7x", _NICIRA, _CT_FLUSH, protocol) + properties)
+        properties += tlv(_MARK, struct.pack("!I", 0)) + tlv(_MARK_MASK, struct.pack("!I", _BALANCED))
+    return struct.pack("!IIB7x", _NICIRA, _CT_FLUSH, protocol) + properties
 
 
-class _Field(NamedTuple):
-    group: int
-    number: int
-    value: bytes
-    masked: bool
+def _target(flow: Update) -> Target | None:
+    source, action = flow.exact("ipv4_src", "ipv6_src"), _SOURCE_NAT.search(flow.instructions)
+    return Translation(source, action[1] or action[2]) if action else _hairpin_backend(flow, source)
 
 
-def _fields(match: bytes) -> Iterator[_Field]:
-    while match:
-        group, field, size = struct.unpack_from("!HBB", match)
-        yield _Field(group, field >> 1, match[4 : 4 + (size >> (field & 1))], bool(field & 1))
-        match = match[4 + size :]
-
-
-def _exact(fields: list[_Field], numbers: tuple[int, ...]) -> bytes:
-    """Empty if the field has a mask."""
-    return next((field.value for field in fields if field.group == _BASIC and field.number in numbers and not field.masked), b"")
-
-
-def _target(match: bytes, instructions: bytes) -> Target | None:
-    fields, action = list(_fields(match)), _SOURCE_NAT.search(instructions)
-    return Translation(_exact(fields, _IP_SOURCE), action[1] or action[2]) if action else _hairpin_backend(fields)
-
-
-def _hairpin_backend(fields: list[_Field]) -> Backend | None:
+def _hairpin_backend(flow: Update, source: bytes) -> Backend | None:
     """Such a flow matches packets from a backend to itself. Whole registers hold the VIP, and half of one holds its port."""
-    address, port = _exact(fields, _IP_DESTINATION), _exact(fields, _UDP_DESTINATION)
-    registers = [field for field in fields if field.group == 1 and field.number in _REGISTERS]
+    address, port = flow.exact("ipv4_dst", "ipv6_dst"), flow.exact("udp_dst")
+    registers = [field for field in flow.fields if field.group == 1 and field.number in _REGISTERS]
     vip, vip_port = (b"".join(field.value for field in registers if field.masked == masked) for masked in (False, True))
-    is_hairpin = port and address and address == _exact(fields, _IP_SOURCE) and len(vip) == len(address) and len(vip_port) == 4
+    is_hairpin = port and address and address == source and len(vip) == len(address) and len(vip_port) == 4
     return Backend(vip, vip_port[2:], address, port) if is_hairpin else None
 
 
 def _address(kind: int, address: bytes) -> bytes:
-    return _property(kind, bytes(10) + b"\xff\xff" + address if len(address) == 4 else address) if address else b""
-
-
-def _property(kind: int, value: bytes) -> bytes:
-    return struct.pack("!HH", kind, 4 + len(value)) + value + bytes(-(4 + len(value)) % 8)
-
-
-def _message(kind: int, body: bytes = b"", number: int = 0) -> bytes:
-    return openflow.HEADER.pack(_VERSION, kind, openflow.HEADER.size + len(body), number) + body
+    return tlv(kind, bytes(10) + b"\xff\xff" + address if len(address) == 4 else address) if address else b""

@@ -13,7 +13,7 @@ from typing import Any
 
 import pytest
 
-from ovnloom.agent import netns, stale_connections
+from ovnloom.agent import nat_announcements, netns, stale_connections
 from ovnloom.core.kube.merged_kinds import as_struct
 from ovnloom.plugins.loadbalancer.plugin import LoadBalancerPlugin
 from ovnloom.plugins.nat.plugin import NatPlugin
@@ -154,7 +154,8 @@ async def site(bed: Bed) -> AsyncIterator[Site]:
             bed.node.vsctl(*f"add-br br-{name} -- set Bridge br-{name} datapath_type=netdev -- add-port br-{name} up{number}".split())
         bed.node.vsctl("set", "Open_vSwitch", ".", "external_ids:ovn-bridge-mappings=external:br-external,public:br-public")
         await live.apply({"apiVersion": "v1", "kind": "Node", "metadata": {"name": "node1", "labels": labels}}, *objects)
-        stack.callback(asyncio.create_task(stale_connections.run(bed.agent.switch)).cancel)
+        for run in (stale_connections.run, nat_announcements.run):
+            stack.callback(asyncio.create_task(run(bed.agent.switch)).cancel)
         made = Site(live, stack)
         await made.serve("far")
         yield made
@@ -214,6 +215,21 @@ async def test_replies_leave_where_the_request_came_in(site: Site) -> None:
     assert not any(await asyncio.gather(*(answer_to(flow, 2) for flow in (*incoming, to_port)))) and not site.heard
     for name, number in NETWORKS.items():
         assert {source.rpartition(".")[0] for source in on_wire[name]} - {"198.51.100", ""} == {f"10.5.{number}"}
+
+
+async def test_neighbours_learn_the_new_mac_of_an_ipv6_address(site: Site) -> None:
+    live, fip, router = site.live, outside("external", 150)[1:], site.live.spaces["router"].rpartition("/")[2]
+    sh("ip", "netns", "exec", router, "sysctl", "-qw", "net.ipv6.neigh.external.base_reachable_time_ms=3600000")  # as in hardware routers
+    for number, vpc in enumerate(("blue", "green"), 66):
+        await live.apply(
+            manifest("Vpc", vpc, enableExternal=True),
+            manifest("Subnet", f"{vpc}-pods", vpc=vpc, cidrBlock=f"10.{number}.0.0/24,fd00:{number}::/64"),
+        )
+        await site.start(f"{vpc}-pods", number, **{vpc: 5})
+    await live.apply(address("fip", "external", 150))
+    for name, placement in (("blue", "centralized"), ("green", "distributed"), ("green", "centralized")):
+        await live.apply(manifest("OvnFip", "fip", ovnEip="fip", ipName=f"{name}.d", type=placement))
+        assert await site.ask("far", fip) == seen(name, FAR[1:])
 
 
 def balancer(name: str, to: tuple[str, ...]) -> dict[str, Any]:

@@ -1,0 +1,80 @@
+"""Announces the IPv6 addresses of NAT rules and load balancers when this node begins to serve them. OVN does that for IPv4 only.
+
+Without it, neighbours keep sending to the former MAC address when an OvnFip fails over from its Pod's node, or moves to another Vpc.
+The node serves an address while it has the flow that answers solicitations for it at a router's external port.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import re
+import socket
+from typing import NamedTuple
+
+from ovnloom.agent import flow_monitor, openflow
+from ovnloom.agent.announce import advertisement
+from ovnloom.agent.flow_monitor import INITIAL, REMOVED, Pattern, Send, Update
+from ovnloom.agent.frames import ETHERTYPE_IPV6
+from ovnloom.agent.ovs import Switch
+
+LR_IN_ADMISSION, LR_IN_IP_INPUT, OUTPUT = 8, 11, 40  # OpenFlow tables of OVN
+_DELAYS = (1.0, 2.0, 4.0, 8.0)  # seconds, as for OVN's gratuitous ARP. A node that claims a port only for an instant stays silent
+_SOLICITATION, _MULTICAST = 135, 1 << 40
+_PATTERNS = (
+    Pattern({"eth_dst": openflow.Bits(_MULTICAST, _MULTICAST)}, table=LR_IN_ADMISSION),
+    Pattern({"eth_type": ETHERTYPE_IPV6, "ip_proto": socket.IPPROTO_ICMPV6, "icmpv6_type": _SOLICITATION}, table=LR_IN_IP_INPUT),
+)
+_PORT_MAC = re.compile(rb"\0\0\x23\x20\0\x07\x10\x2f\0\x01\xde\x10\0\0(.{6})", re.DOTALL)  # load:MAC->NXM_NX_XXREG0[64..111]
+# controller(userdata=…) with OVN's action nd_na. That of a distributed rule begins by setting eth.src.
+_ANSWER = re.compile(rb"\0\x03..\0\0\0\x03\0{4}(?:\0\x19\0\x10\x80\0\x08\x06(.{6}))?", re.DOTALL)
+
+
+class _Port(NamedTuple):
+    router: int
+    number: int
+
+
+class _Served(NamedTuple):
+    """Without a *mac*, the address has that of the port."""
+
+    port: _Port
+    address: bytes
+    mac: bytes | None
+
+
+class _Announcer:
+    def __init__(self, send: Send) -> None:
+        self._send = send
+        self._macs: dict[_Port, bytes] = {}
+        self._served: dict[bytes, _Served] = {}  # by flow
+        self._new: set[bytes] = set()
+
+    def update(self, update: Update) -> None:
+        port = _Port(*(int.from_bytes(update.exact(name), "big") for name in ("metadata", "reg14")))
+        address = update.exact("nd_target")
+        if update.event == REMOVED:
+            self._served.pop(update.flow, None)
+            if update.flow[0] == LR_IN_ADMISSION:
+                self._macs.pop(port, None)
+        elif mac := _PORT_MAC.search(update.instructions):
+            self._macs[port] = mac[1]
+        elif port.number and address != update.exact("ipv6_dst") and (answer := _ANSWER.search(update.instructions)):
+            self._served[update.flow] = _Served(port, address, answer[1])
+            if update.event != INITIAL:
+                self._new.add(update.flow)
+
+    def settled(self) -> None:
+        flows, self._new = self._new, set()
+        for delay in _DELAYS if flows else ():
+            asyncio.get_running_loop().call_later(delay, self._announce, flows)
+
+    def _announce(self, flows: set[bytes]) -> None:
+        for port, address, own_mac in filter(None, map(self._served.get, flows)):
+            if mac := own_mac or self._macs.get(port):
+                actions = openflow.set_field("metadata", port.router) + openflow.set_field("reg15", port.number) + openflow.resubmit(OUTPUT)
+                self._send(openflow.PACKET_OUT, openflow.packet_out(actions, advertisement(mac, address)))
+
+
+async def run(switch: Switch) -> None:
+    """Runs until cancelled."""
+    await flow_monitor.run(switch, "NAT announcements", _PATTERNS, _Announcer)
