@@ -24,6 +24,7 @@ from ovnloom.sdk import (
     ClusterConfig,
     ConditionedNode,
     Contribution,
+    MapEntries,
     Row,
     RowKey,
     Subnet,
@@ -35,7 +36,7 @@ from ovnloom.sdk import (
     reserve_priority,
     shown,
 )
-from ovnloom.sdk.names import ANNOTATION, CHASSIS, NO_ATTACHMENT, in_ovn, report_key
+from ovnloom.sdk.names import ANNOTATION, CHASSIS, NO_ATTACHMENT, in_ovn, localnet_port, report_key
 from ovnloom.sdk.ovn import derived_mac
 from ovnloom.sdk.routes import untracked_at_localnet
 from ovnloom.sdk.uplinks import why_node_is_cut_off
@@ -183,6 +184,18 @@ def contributions(external_port: ExternalPort, vpc: Vpc, view: View) -> Iterator
         options = _mtu_options(external_port, gateway_nodes, view)
         yield from _rows(external_port, lease, gateway_nodes, options)
         yield from _too_big_policies(external_port, lease) if options else ()
+        yield from _after_failover(external_port, view)
+
+
+def _after_failover(external_port: ExternalPort, view: View) -> Iterator[MapEntries]:
+    """Changes the localnet port whenever the external port has moved, so that ovn-controller recomputes its flows.
+
+    Version 25.03 may not, and the new gateway node then goes on replacing the router's MAC address with its own. The physical switch
+    would never learn where the router is.
+    """
+    if chassis := view.hosting_chassis(external_port.name):
+        localnet = RowKey("Logical_Switch_Port", localnet_port(external_port.subnet.metadata.name))
+        yield MapEntries(localnet, "options", {f"ovnloom-gateway-{external_port.vpc}": chassis})
 
 
 def families_of_errors(external_ports: Sequence[ExternalPort], view: View) -> set[int]:

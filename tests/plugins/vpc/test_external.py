@@ -99,6 +99,7 @@ def test_who_took_over_stays(cluster: FakeCluster) -> None:
     cluster.external_write(Update("Logical_Router_Port", uuid, {"status": {"hosting-chassis": third}}))
     cluster.settle()
     assert gateways(cluster) == [third, first, second] and cluster.get(IPS, PORT).spec.node_name == "n" + third[1]
+    assert third in cluster.rows("Logical_Switch_Port")["localnet.external"]["options"].values(), "so that its flows are recomputed"
     cluster.apply(gateway(int(first[1]), ready=False), gateway(int(first[1])))
     assert gateways(cluster) == [third, first, second] and not cluster.restarted().units
 
