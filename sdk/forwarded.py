@@ -1,5 +1,5 @@
 """For a plugin that forwards ports of external addresses to pods: which clients get no reply. List ``SUBNETS_BY_BALANCING``,
-``NODES_BY_DATAPATH`` and ``VPCS`` in ``resource_kinds``.
+``NODES_BY_DATAPATH`` and ``PEERED_VPCS`` in ``resource_kinds``.
 
 A router recognizes a reply only by its source, so all replies from one port of a pod leave through one external Subnet. In a Vpc with
 several of them, each object notes on the pod's switch port what it forwards. So objects of different plugins find each other.
@@ -11,17 +11,36 @@ from collections.abc import Collection, Iterable, Iterator
 from dataclasses import replace
 from typing import NamedTuple
 
+import msgspec
+
 from ovnloom.core import net
 from ovnloom.core.config import ClusterConfig
 from ovnloom.core.desired.values import MapEntries, RowKey
-from ovnloom.core.kube.kinds import NODES, PODS, SUBNETS, VPCS, Node, Subnet
+from ovnloom.core.kube.kinds import NODES, PODS, SUBNETS, VPCS, Node, Subnet, Vpc
+from ovnloom.core.kube.resource import Fields, Kind
 from ovnloom.core.names import POD_MTU, USERSPACE_DATAPATH, in_ovn
 from ovnloom.core.view import View
+from ovnloom.sdk.controller import AddressLease
+from ovnloom.sdk.routes import RoutedVpcSpec
 from ovnloom.sdk.translated import external_ports
 
-__all__ = ["NODES_BY_DATAPATH", "SUBNETS_BY_BALANCING", "Forwarded", "Rival", "lost_in_userspace", "notes", "rivals", "unserved_pods"]
+__all__ = [
+    "NODES_BY_DATAPATH",
+    "PEERED_VPCS",
+    "SUBNETS_BY_BALANCING",
+    "Forwarded",
+    "Rival",
+    "filter_note",
+    "filtered_by",
+    "lost_in_userspace",
+    "notes",
+    "rivals",
+    "unserved_peers",
+    "unserved_pods",
+]
 
 _NOTE = "ovnloom-forwarded"  # begins the keys in ``external_ids``
+_FILTER_NOTE = "ovnloom-filtered"
 _MAX_NAMED = 3  # Subnets in a message
 
 
@@ -35,6 +54,24 @@ def _datapath(node: Node) -> list[str]:
 
 NODES_BY_DATAPATH = replace(NODES, indexes={**NODES.indexes, "datapath": _datapath})
 SUBNETS_BY_BALANCING = replace(SUBNETS, indexes={**SUBNETS.indexes, "without balancing, in": _vpc_without_balancing})
+
+
+class _Peering(Fields):
+    remote_vpc: str = ""
+    local_connect_ip: str = msgspec.field(default="", name="localConnectIP")
+
+
+class _PeeredVpcSpec(RoutedVpcSpec, rename="camel"):
+    vpc_peerings: list[_Peering] = []
+
+
+class PeeredVpc(Vpc):
+    """A Vpc with its static routes and peerings."""
+
+    spec: _PeeredVpcSpec = msgspec.field(default_factory=_PeeredVpcSpec)
+
+
+PEERED_VPCS: Kind[PeeredVpc] = Kind("kubeovn.io", "v1", "vpcs", "Vpc", PeeredVpc, namespaced=False)
 
 
 class Forwarded(NamedTuple):
@@ -85,6 +122,28 @@ def unserved_pods(vpc: str, view: View, cluster: ClusterConfig) -> Iterator[str]
     if names:
         listed = ", ".join(names[:_MAX_NAMED]) + (" and others" if len(names) > _MAX_NAMED else "")
         yield f"Pods in Subnet {listed} may get no reply at this address, because of spec.enableLb: false; set that to true"
+
+
+def unserved_peers(vpc: str, view: View) -> Iterator[str]:
+    """A message if peers leave through *vpc*. Its router forwards a port only for what arrives on the gateway node."""
+    hub = view.get(PEERED_VPCS, vpc)
+    for peering in hub.spec.vpc_peerings if hub else ():
+        own = {address.partition("/")[0].strip() for address in peering.local_connect_ip.split(",")}
+        peer = view.get(PEERED_VPCS, peering.remote_vpc)
+        routes = peer.spec.static_routes if peer and not peer.spec.enable_external else ()
+        if any(route.next_hop_ip in own and (route.cidr.endswith("/0") or route.policy == "policySrc") for route in routes):
+            yield f"peers that leave through this Vpc, such as {peering.remote_vpc}, get no reply; use the target's address or an OvnFip"
+            return
+
+
+def filter_note(lease: AddressLease, message: str) -> MapEntries:
+    """Return this if your ACLs drop some of what the gateway with *lease* forwards. *message* says which ones, and what to do."""
+    return MapEntries(RowKey("Logical_Switch_Port", lease.port), "external_ids", {_FILTER_NOTE: message})
+
+
+def filtered_by(lease: AddressLease | None, view: View) -> str:
+    """The message of the ``filter_note`` for a gateway's Pod; empty if there is none."""
+    return view.map_entries(RowKey("Logical_Switch_Port", lease.port), "external_ids").get(_FILTER_NOTE, "") if lease else ""
 
 
 def lost_in_userspace(vpc: str, view: View, *, balanced: bool, udp: bool) -> Iterator[str]:

@@ -30,7 +30,7 @@ WIDTHS = {
 FLAGS = frozenset(
     {"ip", "ip4", "ip6", "icmp", "icmp4", "icmp6", "tcp", "udp", "sctp", "arp", "rarp", "nd", "nd_ns", "nd_na", "nd_rs", "nd_ra"}
     | {"eth.bcast", "eth.mcast", "ip4.mcast", "ip6.mcast", "igmp", "mldv1", "mldv2", "vlan.present"}
-    | {"ip.is_frag", "ip.later_frag", "ip.first_frag"}
+    | {"ip.is_frag", "ip.later_frag", "ip.first_frag", "flags.loopback"}
     | {f"ct.{state}" for state in ("trk", "new", "est", "rel", "rpl", "inv", "dnat", "snat")}
 )
 # OVN tests these only for equality, or only positively, and leaves out a rule that does otherwise (ovn-sb(5), "nominal").

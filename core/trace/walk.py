@@ -109,6 +109,7 @@ class Packet(Struct, frozen=True):  # copied at each step, which is slow for a d
         fields |= {"ip.ttl": self.ttl, "ip.dscp": 0, "ip.ecn": 0, "eth.type": 0x800 if version == 4 else 0x86DD}
         fields |= {"pkt.mark": self.mark, "ct_label.obs_point_id": self.label if self.state is State.REPLY else 0}
         fields |= {"inport": self.inport} | ({"outport": self.outport} if self.outport else {})
+        fields |= {"flags.loopback": 1} if self.inport == self.outport else {}
         fields |= _flags(self.residents) | dict.fromkeys(self.state.value.split(), 1)
         for name, mac in (("eth.src", self.eth_src), ("eth.dst", self.eth_dst)):
             if mac:
@@ -437,7 +438,8 @@ class _Walk:
     def _distributed(self, peer: RouterPort) -> Translation | None:
         """The translation that a pod's node does for the address which the frame is for."""
         asked = self.hop or self.packet.dst
-        return next((one for one in self.network.routers[peer.router].translations if one.mac and one.outer == asked), None)
+        translations = self.network.routers[peer.router].translations if peer.reaches(asked) else ()
+        return next((one for one in translations if one.mac and one.outer == asked), None)
 
     def mac_of(self, port: Port) -> str:
         if peer := self.network.router_ports.get(port.peer):

@@ -163,7 +163,7 @@ NETWORK_POLICIES: Kind[NetworkPolicy] = Kind(
     "networkpolicies",
     "NetworkPolicy",
     NetworkPolicy,
-    indexes={"port group": lambda policy: [policy.usual_group]},
+    indexes={"port group": lambda policy: [policy.usual_group], "namespace": lambda policy: [policy.metadata.namespace]},
 )
 
 ENABLE_LOG = ANNOTATION + "enable_log"

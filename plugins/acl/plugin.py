@@ -8,7 +8,7 @@ from typing import Any
 
 from msgspec.structs import replace
 
-from ovnloom.plugins.acl import admin_rows, rows, security_group, switch_rows
+from ovnloom.plugins.acl import admin_rows, gateways, rows, security_group, switch_rows
 from ovnloom.plugins.acl.admin import ANPS, BANPS, CNPS, KINDS, RESOLVERS, AdminPolicy, DNSNameResolver
 from ovnloom.plugins.acl.domains import DomainLookups
 from ovnloom.plugins.acl.explain import PolicySummary
@@ -42,7 +42,7 @@ from ovnloom.sdk import (
     key_of,
     tenants,
 )
-from ovnloom.sdk.names import CONFIGURED_BY, DEFAULT_NETWORK, NETWORKS, PROVIDER
+from ovnloom.sdk.names import CONFIGURED_BY, DEFAULT_NETWORK, NETWORKS, PROVIDER, in_ovn
 
 # only pods with such an annotation can name SecurityGroups
 _NAMES_GROUPS = frozenset((GROUPS_ANNOTATION, NETWORKS, DEFAULT_NETWORK, CONFIGURED_BY))
@@ -118,10 +118,7 @@ class AclPlugin(Plugin):
             case Node() if any(view.exists(kind) for kind in self._enforced_kinds):
                 yield from rows.node_rows(obj, view.node_group(obj.metadata.name))
             case Subnet():
-                if (obj.spec.private or obj.spec.acls) and (subnet := view.applied_subnet(obj.metadata.name)):
-                    nodes = view.applied_subnet(self.cluster.node_switch) if obj.spec.private else None
-                    to_router = view.subnet_ports(subnet)[1]
-                    yield from switch_rows.switch_rows(subnet, to_router, nodes.spec.cidr_block if nodes else "", view)
+                yield from self._subnet_rows(obj, view)
             case SecurityGroup():
                 errors = list(security_group.problems(obj))
                 for message in errors:
@@ -131,6 +128,8 @@ class AclPlugin(Plugin):
                 yield from admin_rows.resolver_rows(obj)
             case Pod() if not _NAMES_GROUPS.isdisjoint(obj.metadata.annotations) or view.exists(SECURITY_GROUPS):
                 yield from security_group.pod_rows(obj, view, self.cluster.router)
+                if CONFIGURED_BY in obj.metadata.annotations:
+                    yield from gateways.notes(obj, view, network_policies=self.config.network_policies)
             case Cluster():
                 yield from security_group.deny_all()
                 yield from rows.log_meter(self.config.log_rate)
@@ -190,6 +189,15 @@ class AclPlugin(Plugin):
 
     def _left_to_others(self, obj: Object) -> bool:
         return isinstance(obj, NetworkPolicy) and not self.config.network_policies
+
+    def _subnet_rows(self, obj: Subnet, view: View) -> Iterable[Contribution]:
+        name, spec = obj.metadata.name, obj.spec
+        if (spec.private or spec.acls) and (subnet := view.applied_subnet(name)):
+            nodes = view.applied_subnet(self.cluster.node_switch) if spec.private else None
+            yield from switch_rows.switch_rows(subnet, view.subnet_ports(subnet)[1], nodes.spec.cidr_block if nodes else "", view)
+        in_custom_vpc = spec.vpc not in ("", self.cluster.router) and in_ovn(spec.provider)
+        if in_custom_vpc and any(view.exists(kind) for kind in self._enforced_kinds) and view.applied_subnet(name):
+            yield switch_rows.hairpin_acl(name)
 
     def _policy_rows(self, policy: NetworkPolicy, view: View) -> Iterable[Contribution]:
         lax = policy.lax(self.config.enforcement == "lax")

@@ -69,6 +69,11 @@ def switch_rows(subnet: Subnet, to_router: str, nodes: str, view: View) -> Itera
         yield from _acls_of_spec(name, spec, blocks, view)
 
 
+def hairpin_acl(subnet: str) -> Row:
+    """A Pod of a custom Vpc reaches itself through a Service, whatever a policy says. Other Pods have that by the group of their node."""
+    return _acl(subnet, "to-lport", FROM_NODE_PRIORITY, f"flags.loopback && ({' || '.join(from_itself())})", "allow")
+
+
 def _private(name: str, spec: SubnetSpec, blocks: tuple[net.Network, ...], to_router: str, nodes: str) -> Iterator[Row]:
     log: Mapping[str, Value] = {**logged("drop"), "name": truncate_with_hash(name, NAME_BYTES)}
     yield _acl(name, "to-lport", KEPT_OUT_PRIORITY, "ip", "drop", log)
@@ -83,11 +88,9 @@ def _private(name: str, spec: SubnetSpec, blocks: tuple[net.Network, ...], to_ro
         if node_block := node_blocks.get(block.version):
             for addresses in (node_block, f"${node_addresses(block.version)}"):  # a kubelet asks with the node's own address
                 yield _acl(name, "to-lport", FROM_NODE_PRIORITY, f"{family}.src == {addresses}", "allow-related")
-        yield _acl(name, "to-lport", ADMITTED_PRIORITY, _between(family, block, block), "allow-related")
-        for other in dict.fromkeys(map(net.network, spec.allow_subnets)):
-            if other.version == block.version:
-                match = f"({_between(family, block, other)}) || ({_between(family, other, block)})"
-                yield _acl(name, "to-lport", ADMITTED_PRIORITY, match, "allow-related")
+        for source in dict.fromkeys((block, *map(net.network, spec.allow_subnets))):
+            if source.version == block.version:  # to any destination, which may be behind a gateway's Pod or the node
+                yield _acl(name, "to-lport", ADMITTED_PRIORITY, f"{family}.src == {source}", "allow-related")
 
 
 def _acls_of_spec(name: str, spec: SubnetSpec, blocks: tuple[net.Network, ...], view: View) -> Iterator[Row]:

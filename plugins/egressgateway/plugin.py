@@ -102,7 +102,8 @@ class EgressGatewayPlugin(Plugin):
         errors = [error for error in dict.fromkeys([*decision.messages, *view.errors_of(key), *view.warnings_of(key)]) if error != note]
         replicas = replicas_of(decision.setup, view, self.cluster) if decision.setup else []
         waiting = list(statuses.waiting_for(decision.setup, replicas, self._image(obj, view), view)) if decision.setup else []
-        return statuses.status(obj, replicas, errors, waiting, decision.setup.note if decision.setup else "", view)
+        notes = decision.setup.note if decision.setup else "", *(replica.filtered_by for replica in replicas[:1])
+        return statuses.status(obj, replicas, errors, waiting, "; ".join(filter(None, notes)), view)
 
     @hookimpl
     def admission_warnings(self, obj: Object, view: View) -> Iterable[str]:

@@ -9,6 +9,7 @@ from ovnloom.plugins.egressgateway import bfd
 from ovnloom.plugins.egressgateway.decision import Setup
 from ovnloom.plugins.egressgateway.model import GATEWAY_LABEL, GATEWAY_PODS, MAX_REPLICAS, PLUGIN
 from ovnloom.sdk import CONDITIONED_NODES, AddressLease, ClusterConfig, Pod, View, older_first, tenants
+from ovnloom.sdk.forwarded import filtered_by
 from ovnloom.sdk.names import CONFIGURED_BY, EXTERNAL_SUBNET, VNI
 from ovnloom.sdk.uplinks import why_pod_is_cut_off
 
@@ -27,6 +28,7 @@ class Replica(NamedTuple):
     why_not_running: str
     sessions: Sequence[bfd.Session] = ()
     why_cut_off: str = ""
+    filtered_by: str = ""  # a message, if policies drop some of what it forwards
 
     @property
     def session(self) -> bfd.Session | None:
@@ -80,8 +82,8 @@ def replicas_of(setup: Setup, view: View, cluster: ClusterConfig) -> list[Replic
         leases = {lease.subnet: lease for lease in view.leases(pod)}
         internal, external = leases.get(setup.internal.metadata.name), leases.get(setup.external.metadata.name)
         if internal and external and not pod.metadata.deletion_timestamp:
-            why_cut_off = why_pod_is_cut_off(pod, setup.external, view)
-            replicas.append(Replica(pod, internal, external, _why_not_running(pod, view, cluster), why_cut_off=why_cut_off))
+            why_not_running, why_cut_off = _why_not_running(pod, view, cluster), why_pod_is_cut_off(pod, setup.external, view)
+            replicas.append(Replica(pod, internal, external, why_not_running, (), why_cut_off, filtered_by(internal, view)))
     if not setup.spec.bfd.enabled:
         return replicas
     monitors = bfd.monitors(setup, {replica.node for replica in replicas}, view)

@@ -29,7 +29,16 @@ from ovnloom.sdk import (
     ip_object,
     key_of,
 )
-from ovnloom.sdk.forwarded import NODES_BY_DATAPATH, SUBNETS_BY_BALANCING, lost_in_userspace, notes, rivals, unserved_pods
+from ovnloom.sdk.forwarded import (
+    NODES_BY_DATAPATH,
+    PEERED_VPCS,
+    SUBNETS_BY_BALANCING,
+    lost_in_userspace,
+    notes,
+    rivals,
+    unserved_peers,
+    unserved_pods,
+)
 from ovnloom.sdk.names import ASSIGNED_IPS, EXTERNAL_SUBNET, LOAD_BALANCER_CLASS, LOAD_BALANCER_IPS
 from ovnloom.sdk.replies import return_paths
 
@@ -42,7 +51,7 @@ class LoadBalancerPlugin(Plugin):
 
     @hookimpl
     def resource_kinds(self) -> Iterable[Kind[Object]]:
-        return [VPCS, SUBNETS_BY_BALANCING, NODES_BY_DATAPATH, IPS, SERVICES, METALLB_POOLS]
+        return [VPCS, PEERED_VPCS, SUBNETS_BY_BALANCING, NODES_BY_DATAPATH, IPS, SERVICES, METALLB_POOLS]
 
     @hookimpl
     def address_request(self, obj: Object, view: View) -> Sequence[AddressRequest] | None:
@@ -143,6 +152,7 @@ class LoadBalancerPlugin(Plugin):
             yield f"spec.ipFamilies: Subnet {subnet.metadata.name} has no IPv{family} addresses, so the load balancer has none either"
         yield from (f"spec.ports: {rival}" for rival in rivals(frontend.forwarded(service), view, self.cluster))
         yield from unserved_pods(frontend.vpc, view, self.cluster)
+        yield from unserved_peers(frontend.vpc, view)
         yield from lost_in_userspace(frontend.vpc, view, balanced=True, udp=any(one.protocol == "udp" for one in frontend.backends))
 
     def _ingress(self, service: Service, view: View) -> list[Ingress]:

@@ -9,8 +9,8 @@ from ovnloom.plugins.nat.decision import Translation, with_same_target
 from ovnloom.plugins.nat.placement import placement_of
 from ovnloom.plugins.nat.policies import ways_of
 from ovnloom.plugins.nat.rules import OVN_DNAT_RULES, OVN_FIPS, OvnDnatRule, OvnFip, OvnSnatRule, RouterLBRule, kind_and_name
-from ovnloom.sdk import NODES, PODS, ClusterConfig, Node, View
-from ovnloom.sdk.forwarded import Forwarded, Rival, lost_in_userspace, rivals, unserved_pods
+from ovnloom.sdk import NODES, PODS, ClusterConfig, Node, View, net
+from ovnloom.sdk.forwarded import Forwarded, Rival, lost_in_userspace, rivals, unserved_peers, unserved_pods
 from ovnloom.sdk.names import POD_MTU, USERSPACE_DATAPATH
 
 
@@ -58,6 +58,17 @@ def _limits(translation: Translation, view: View, cluster: ClusterConfig) -> Ite
         whole = isinstance(rule, OvnFip) and not target.switch_rules
         udp = whole or any(protocol == "udp" for protocol, _, _ in forwarded_ports(translation, view).sockets)
         yield from lost_in_userspace(translation.vpc, view, balanced=not whole, udp=udp)
+        yield from () if whole else unserved_peers(translation.vpc, view)
+        yield from _hosts_beside_targets(translation, view)
+
+
+def _hosts_beside_targets(translation: Translation, view: View) -> Iterator[str]:
+    """A target answers hosts of its own VLAN directly, so the router cannot translate the reply."""
+    subnets = [translation.target.subnet]
+    for address in load_balancer.current_backends(translation, view):
+        subnets += view.overlapping_subnets(translation.vpc, [net.network(f"{address}/{128 if ':' in address else 32}")])
+    for name in sorted({subnet.metadata.name for subnet in subnets if subnet and subnet.spec.vlan}):
+        yield f"hosts in Subnet {name} get no reply from a target on their own VLAN; let them use its own address"
 
 
 def _node_of(translation: Translation, view: View) -> Node | None:
@@ -82,7 +93,7 @@ def _shared_ports(translation: Translation, view: View, cluster: ClusterConfig) 
 
 
 def _lost_datagrams(rule: OvnFip, translation: Translation, view: View, cluster: ClusterConfig) -> Iterator[str]:
-    """Which UDP datagrams above the MTU do not reach the Pod."""
+    """What does not reach the Pod, mostly UDP datagrams above the MTU."""
     subnet, node = translation.target.subnet, _node_of(translation, view)
     if node is None:
         return
@@ -91,6 +102,9 @@ def _lost_datagrams(rule: OvnFip, translation: Translation, view: View, cluster:
     # To change an address without connection tracking, that datapath updates a checksum in every fragment, where most have data.
     if userspace and ipv4 and placement_of(rule, translation, view, cluster).mac:
         yield "on the userspace datapath, IPv4 fragments do not pass a distributed rule; for UDP above the MTU, set spec.type: centralized"
+    # It also mistakes the request that comes back for the one that left, because both are tracked at one port in a row.
+    if userspace and translation.vpc != cluster.router and placement_of(rule, translation, view, cluster).mac:
+        yield "on the userspace datapath, the Pod may not reach itself at a distributed rule; set spec.type: centralized"
     is_smaller = subnet and usual.isdecimal() and 0 < (subnet.spec.mtu or 0) < int(usual[:6])
     if subnet and is_smaller and not userspace and translation.vpc != cluster.router:
         # OVN sends no ICMP error for a packet that has turned around at the external port.

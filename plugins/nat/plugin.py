@@ -50,7 +50,7 @@ from ovnloom.sdk import (
     key_of,
     with_recorded_addresses,
 )
-from ovnloom.sdk.forwarded import NODES_BY_DATAPATH, SUBNETS_BY_BALANCING, notes
+from ovnloom.sdk.forwarded import NODES_BY_DATAPATH, PEERED_VPCS, SUBNETS_BY_BALANCING, notes
 from ovnloom.sdk.names import ANNOTATION, APPLIED_SPEC
 from ovnloom.sdk.uplinks import VLANS
 
@@ -70,6 +70,7 @@ class NatPlugin(Plugin):
         only_read = [replace(kind, render_if=lambda _: False) for kind in (BALANCED_SERVICES, *GATEWAYS)]
         return [
             ROUTING_VPCS,
+            PEERED_VPCS,
             SUBNETS_BY_BALANCING,
             OVN_EIPS,
             *RULES,

@@ -8,6 +8,7 @@ from typing import NamedTuple
 from ovnloom.plugins.natgateway.gateways import Gateway
 from ovnloom.plugins.natgateway.model import GATEWAY_OF_POD
 from ovnloom.sdk import CONDITIONED_NODES, PODS, AddressLease, Pod, View, older_first
+from ovnloom.sdk.forwarded import filtered_by
 from ovnloom.sdk.names import ACTIVE_POD, CHASSIS
 from ovnloom.sdk.uplinks import why_pod_is_cut_off
 
@@ -22,6 +23,7 @@ class Replica(NamedTuple):
     chassis: str
     node_ready: bool
     why_cut_off: str = ""
+    filtered_by: str = ""  # a message, if policies drop some of what it forwards
 
     @property
     def name(self) -> str:
@@ -57,8 +59,8 @@ def replicas_of(gateway: Gateway, view: View) -> Sequence[Replica]:
         if pod.spec.node_name and not pod.finished and pod.metadata.labels.get("app") == gateway.applied.workload_name:
             node = view.get(CONDITIONED_NODES, pod.spec.node_name)
             chassis = node.metadata.annotations.get(CHASSIS, "") if node else ""
-            why_cut_off = why_pod_is_cut_off(pod, gateway.external, view)
-            replicas.append(Replica(pod, view.address_of(pod), chassis, node is not None and node.ready, why_cut_off))
+            lease, why_cut_off = view.address_of(pod), why_pod_is_cut_off(pod, gateway.external, view)
+            replicas.append(Replica(pod, lease, chassis, node is not None and node.ready, why_cut_off, filtered_by(lease, view)))
     current = gateway.obj.metadata.annotations.get(ACTIVE_POD)
     reached = view.hosting_chassis(monitor_name(gateway.name)) if len(replicas) > 1 else ""
 

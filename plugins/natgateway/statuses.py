@@ -50,6 +50,7 @@ def of_gateway(obj: VpcNatGateway, view: View, cluster: ClusterConfig) -> Mappin
     serving = sum(replica.can_serve for replica in replicas)
     reasons = "".join(f"; {replica.why_cut_off}" for replica in replicas if replica.why_cut_off)
     note = f"{serving} of {spec.replicas} replicas can serve{reasons}" if serving < spec.replicas else ""
+    note = "; ".join(filter(None, (note, *(replica.filtered_by for replica in replicas[:1]))))
     return status | _readiness(GATEWAYS, key, problem or qos_error or _why_not_serving(gateway, replicas, view), view, note)
 
 

@@ -26,10 +26,12 @@ from tests.e2e.paths.table import (
     WayOut,
 )
 
+HAIRPIN = ("169.254.42.1", "fdc7:6f76:6e6c::1")
 LARGE = {Mtu.USUAL: 2500, Mtu.SMALLER: 1400}  # bytes: above the Pod's MTU
 
 
 class Peer(StrEnum):
+    ITSELF = "the Pod itself"
     NEIGHBOUR = "Pod on the same node"
     POD = "Pod on another node"
     PEERED_POD = "Pod of the peered Vpc"
@@ -101,6 +103,8 @@ def requests(site: Site, server: Server, way: WayIn | None, peer: Peer, client: 
         every.append(every[-1]._replace(size=LARGE[server.target.mtu]))
         if peer == Peer.ROUTED_HOST and server.target.host != Host.WORKER:
             del every[1:]  # a node that has not seen a UDP request masquerades the reply
+        if peer == Peer.ITSELF and site.userspace:
+            every.pop()  # the manual's one limit that no object names: that datapath does not hairpin fragments
         if whole_address and policy != Policy.ITSELF:  # a NetworkPolicy cannot name ICMP
             every.append(Request(client, address, 0, "icmp"))
         for request in every:
@@ -116,6 +120,8 @@ def userspace_limit(site: Site, server: Server, way: WayIn | None, peer: Peer, r
         has_snat = target.way_out in (WayOut.EIP, WayOut.SNAT, WayOut.SNAT_RULE, WayOut.SOURCE_ROUTE)
         if request.size or (has_snat and target.host == Host.GATEWAY):
             return "behind the NAT of another Vpc"
+    if (peer, way) == (Peer.ITSELF, WayIn.DISTRIBUTED_FIP) and target.place in CUSTOM_VPCS:
+        return "may not reach itself"
     if not request.size:
         return ""
     if target.way_in == WayIn.DISTRIBUTED_FIP and way != WayIn.ADDRESS and not is_ipv6:
@@ -132,6 +138,7 @@ def userspace_limit(site: Site, server: Server, way: WayIn | None, peer: Peer, r
 def peers(site: Site, server: Server, way: WayIn) -> dict[Peer, End]:
     network, own, other, place = site.network, server.pod.node, site.other_node(server), server.target.place
     everybody = {
+        Peer.ITSELF: site.server(server),
         Peer.NEIGHBOUR: site.pod(server.vpc.clients[own]),
         Peer.POD: site.pod(server.vpc.clients[other]),
         Peer.OWN_NODE: site.node(own),
@@ -160,6 +167,8 @@ def source_seen_by_pod(site: Site, server: Server, way: WayIn, peer: Peer, clien
     place, nobody = server.target.place, set[str]()
     own = site.node_addresses(client.name) if peer in NODES else set(client.addresses.values())
     its_node = nobody if peer in HOSTS else site.node_addresses(client.machine)
+    if peer == Peer.ITSELF:
+        return source_seen_by_itself(site, server, way)
     if peer == Peer.ROUTED_HOST:  # its route leads to the worker
         leaves_by_node = server.target.way_out in (WayOut.DISTRIBUTED, WayOut.CENTRALIZED) and server.target.way_in not in BY_ROUTER
         return own if server.target.host == Host.WORKER or leaves_by_node else nobody
@@ -188,6 +197,18 @@ def source_seen_by_pod(site: Site, server: Server, way: WayIn, peer: Peer, clien
     if place in CUSTOM_VPCS:
         return own if peer == Peer.PEERED_POD or (peer == Peer.OWN_NODE and way == WayIn.ADDRESS) else nobody
     return own if peer in NODES or place in ON_VLANS else nobody
+
+
+def source_seen_by_itself(site: Site, server: Server, way: WayIn) -> set[str]:
+    if way in (WayIn.ADDRESS, WayIn.VIP):  # nothing leaves the Pod
+        return set()
+    if way in BY_NODE:
+        return {*HAIRPIN, *site.node_addresses(server.pod.node), *site.node_addresses(site.front_node(server))}
+    if way in BY_NAT_GATEWAY and server.target.place in CUSTOM_VPCS and server.target.way_out == WayOut.SECOND_EXTERNAL:
+        return set()  # it has no SNAT in the gateway's external Subnet
+    if way in BY_NAT_GATEWAY:
+        return {*server.front.values(), *(source_seen_outside(site, server, family) for family in server.front)}
+    return set(server.front.values() if way in FLOATING and server.target.place in CUSTOM_VPCS else HAIRPIN)
 
 
 def hosts_outside(site: Site, server: Server) -> dict[Peer, End]:

@@ -240,12 +240,9 @@ def test_a_private_subnet(world: FakeCluster) -> None:
         *(("to-lport", 2, 1001, f"{family}.src == {address}", "allow-related") for family, address in HAIRPIN_IPS.items()),
         ("to-lport", 2, 3000, "ip4.src == 100.64.0.0/16", "allow-related"),
         ("to-lport", 2, 3000, "ip4.src == $nodes.ip4", "allow-related"),
-        ("to-lport", 2, 1001, "ip4.src == 10.30.0.0/24 && ip4.dst == 10.30.0.0/24", "allow-related"),
-        (
-            "to-lport", 2, 1001,
-            "(ip4.src == 10.30.0.0/24 && ip4.dst == 10.16.0.0/16) || (ip4.src == 10.16.0.0/16 && ip4.dst == 10.30.0.0/24)", "allow-related",
-        ),
-    }  # fmt: skip
+        ("to-lport", 2, 1001, "ip4.src == 10.30.0.0/24", "allow-related"),
+        ("to-lport", 2, 1001, "ip4.src == 10.16.0.0/16", "allow-related"),
+    }
     world.apply(subnet(private=False))
     assert not acls(world, "blue")
 

@@ -1,12 +1,13 @@
-"""What the condition of a rule says about UDP above the MTU, and about the userspace datapath."""
+"""What the condition of a rule says about the clients and packets that it does not serve."""
 
 from __future__ import annotations
 
 from ovnloom.sdk.names import POD_MTU, USERSPACE_DATAPATH
-from ovnloom.sdk.testing import FakeCluster, node
+from ovnloom.sdk.testing import FakeCluster, node, pod
 from tests.plugins.nat.test_rules import cluster, dnat, fip
 from tests.plugins.nat.test_ways import note
 from tests.plugins.underlay.objects import manifest
+from tests.plugins.vpc.objects import physical
 
 __all__ = ["cluster"]
 IN_USERSPACE = node("n1", annotations={USERSPACE_DATAPATH: "true"})
@@ -16,7 +17,7 @@ def test_a_distributed_ovnfip_loses_fragments_in_userspace(cluster: FakeCluster)
     cluster.apply(fip(type="distributed"))
     assert "fragments" not in note(cluster, "f")
     cluster.apply(IN_USERSPACE)
-    assert "IPv4 fragments do not pass" in note(cluster, "f")
+    assert "IPv4 fragments do not pass" in note(cluster, "f") and "may not reach itself" in note(cluster, "f")
     cluster.apply(fip(type="centralized"))
     assert "fragments" not in note(cluster, "f")
 
@@ -35,3 +36,18 @@ def test_two_routers_and_a_load_balancer_are_too_much_for_userspace(cluster: Fak
     assert "userspace" not in note(cluster, "d")
     cluster.apply(manifest("Vpc", "green", enableExternal=True))
     assert "Pods behind the NAT of another Vpc" in note(cluster, "d")
+
+
+def test_a_peer_that_leaves_through_the_vpc_is_named(cluster: FakeCluster) -> None:
+    hub = manifest("Vpc", "blue", vpcPeerings=[{"remoteVpc": "spoke", "localConnectIP": "169.254.0.1/30"}])
+    spoke = manifest("Vpc", "spoke", vpcPeerings=[{"remoteVpc": "blue", "localConnectIP": "169.254.0.2/30"}])
+    cluster.apply(fip(), dnat(ovnEip="e2"), hub, spoke)
+    assert "spoke" not in note(cluster, "d")
+    cluster.apply(manifest("Vpc", "spoke", staticRoutes=[{"cidr": "0.0.0.0/0", "nextHopIP": "169.254.0.1"}]))
+    assert "such as spoke, get no reply" in note(cluster, "d") and "spoke" not in note(cluster, "f")
+
+
+def test_hosts_on_the_vlan_of_the_target_are_named(cluster: FakeCluster) -> None:
+    cluster.apply(*physical("lab", "10.7.0.0/24", tag=7, u2oInterconnection=True, namespaces=["lab"]))
+    cluster.apply(manifest("Vpc", "ovn-cluster", enableExternal=True), pod("c", "lab"), fip(ipName="c.lab"), dnat(ovnEip="e2"))
+    assert "hosts in Subnet lab get no reply" in note(cluster, "f") and "hosts" not in note(cluster, "d")
