@@ -202,6 +202,10 @@ def source_seen_by_pod(site: Site, server: Server, way: WayIn, peer: Peer, clien
 def source_seen_by_itself(site: Site, server: Server, way: WayIn) -> set[str]:
     if way in (WayIn.ADDRESS, WayIn.VIP):  # nothing leaves the Pod
         return set()
+    # Its own egress rules see the front's port, which they do not allow. A NetworkPolicy applies after the switch has balanced.
+    blocked = {Policy.ITSELF: {WayIn.NODE_PORT, WayIn.HOST_PORT, WayIn.GATEWAY_DNAT}, Policy.SECURITY_GROUP: set(WayIn) - WHOLE_ADDRESS}
+    if site.with_policies and way in blocked.get(server.target.policy, ()):
+        return set()
     if way in BY_NODE:
         return {*HAIRPIN, *site.node_addresses(server.pod.node), *site.node_addresses(site.front_node(server))}
     if way in BY_NAT_GATEWAY and server.target.place in CUSTOM_VPCS and server.target.way_out == WayOut.SECOND_EXTERNAL:
