@@ -71,7 +71,8 @@ async def test_a_private_subnet(ovn: Ovn, connect: Open) -> None:
     world.apply(node("n1", "192.168.0.2"), subnet(private=True, namespaces=["default"], allowSubnets=["192.0.2.0/24"]))
     notes = {"ovn.kubernetes.io/logical_switch": "blue"}
     world.apply(pod("a", annotations=notes), pod("b", annotations=notes))
-    world.apply(pod("gateway", "kube-system", annotations=notes | {"ovn.kubernetes.io/port_security": "false"}))
+    world.apply("{apiVersion: v1, kind: Namespace, metadata: {name: default, annotations: {ovnloom.io/allow-port-security-off: 'true'}}}")
+    world.apply(pod("gateway", annotations=notes | {"ovn.kubernetes.io/port_security": "false"}))
     tracer = await traced(recorder, ovn, connect)
     a, b = address(world, "a.default"), address(world, "b.default")
 
@@ -85,8 +86,8 @@ async def test_a_private_subnet(ovn: Ovn, connect: Open) -> None:
     assert not passes("10.16.0.9", a, outport="a.default")
     assert passes(a, "192.0.2.7", "a.default")
     assert passes(a, "198.51.100.7", "a.default"), "its pods may ask anybody"
-    assert passes(a, "198.51.100.7", "a.default", "gateway.kube-system"), "also through a gateway's Pod"
-    assert not passes("10.16.0.9", "198.51.100.7", outport="gateway.kube-system")
+    assert passes(a, "198.51.100.7", "a.default", "gateway.default"), "also through a gateway's Pod"
+    assert not passes("10.16.0.9", "198.51.100.7", outport="gateway.default")
     assert passes("198.51.100.7", a, outport="a.default", ct="est,rpl"), "and are answered"
     assert not passes("198.51.100.7", a, outport="a.default")
 
