@@ -50,8 +50,8 @@ def _arp(mac: bytes, address: bytes) -> bytes:
     return _BROADCAST + mac + struct.pack("!HHHBBH", ARP, 1, 0x0800, 6, 4, 1) + mac + address + bytes(6) + address
 
 
-def advertisement(mac: bytes, address: bytes) -> bytes:
-    source = b"\xfe\x80" + bytes(6) + bytes([mac[0] ^ 2]) + mac[1:3] + b"\xff\xfe" + mac[3:]  # RFC 4291, appendix A
+def advertisement(mac: bytes, address: bytes, source: bytes = b"") -> bytes:
+    source = source or b"\xfe\x80" + bytes(6) + bytes([mac[0] ^ 2]) + mac[1:3] + b"\xff\xfe" + mac[3:]  # RFC 4291, appendix A
     rest = struct.pack("!I", _OVERRIDE) + address + bytes([_TARGET_LINK_LAYER, 1]) + mac
     packet = icmpv6(_ADVERTISEMENT, source, ipaddress.IPv6Address("ff02::1").packed, rest)
     return _ALL_NODES + mac + struct.pack("!H", ETHERTYPE_IPV6) + packet

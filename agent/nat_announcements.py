@@ -9,15 +9,17 @@ from __future__ import annotations
 import asyncio
 import re
 import socket
+from ipaddress import IPv6Address
 from typing import NamedTuple
 
 from ovnloom.agent import flow_monitor, openflow
 from ovnloom.agent.announce import advertisement
+from ovnloom.agent.flow_keeper import FlowKeeper
 from ovnloom.agent.flow_monitor import INITIAL, REMOVED, Pattern, Send, Update
 from ovnloom.agent.frames import ETHERTYPE_IPV6
 from ovnloom.agent.ovs import Switch
 
-LR_IN_ADMISSION, LR_IN_IP_INPUT, OUTPUT = 8, 11, 40  # OpenFlow tables of OVN
+LR_IN_ADMISSION, LR_IN_LEARN_NEIGHBOR, LR_IN_IP_INPUT, OUTPUT = 8, 10, 11, 40  # OpenFlow tables of OVN
 _DELAYS = (1.0, 2.0, 4.0, 8.0)  # seconds, as for OVN's gratuitous ARP. A node that claims a port only for an instant stays silent
 _SOLICITATION, _MULTICAST = 135, 1 << 40
 _PATTERNS = (
@@ -27,6 +29,19 @@ _PATTERNS = (
 _PORT_MAC = re.compile(rb"\0\0\x23\x20\0\x07\x10\x2f\0\x01\xde\x10\0\0(.{6})", re.DOTALL)  # load:MAC->NXM_NX_XXREG0[64..111]
 # controller(userdata=…) with OVN's action nd_na. That of a distributed rule begins by setting eth.src.
 _ANSWER = re.compile(rb"\0\x03..\0\0\0\x03\0{4}(?:\0\x19\0\x10\x80\0\x08\x06(.{6}))?", re.DOTALL)
+
+# OVN's routers learn an announcement only on the node that sends it. Otherwise all nodes insert the same MAC_Binding at once, and all
+# transactions but one fail, with whatever else they hold. The source address tells announcements, and the mark those of this node.
+_SOURCE, _ALL_NODES, _OWN = IPv6Address("fe80::6f76:6e6c"), 0x333300000001, 1
+_OF_OTHER_NODES: openflow.Match = {
+    "eth_dst": _ALL_NODES,
+    "eth_type": ETHERTYPE_IPV6,
+    "ipv6_src": int(_SOURCE),
+    "pkt_mark": openflow.Bits(0, _OWN),
+}
+_NOT_LEARNED = openflow.Flow(
+    0x6F766E6C6F6F6D05, 65533, _OF_OTHER_NODES, openflow.resubmit(LR_IN_IP_INPUT), LR_IN_LEARN_NEIGHBOR, watched=True
+)
 
 
 class _Port(NamedTuple):
@@ -71,10 +86,13 @@ class _Announcer:
     def _announce(self, flows: set[bytes]) -> None:
         for port, address, own_mac in filter(None, map(self._served.get, flows)):
             if mac := own_mac or self._macs.get(port):
-                actions = openflow.set_field("metadata", port.router) + openflow.set_field("reg15", port.number) + openflow.resubmit(OUTPUT)
-                self._send(openflow.PACKET_OUT, openflow.packet_out(actions, advertisement(mac, address)))
+                fields = {"metadata": port.router, "reg15": port.number, "pkt_mark": _OWN}
+                actions = b"".join(openflow.set_field(*field) for field in fields.items()) + openflow.resubmit(OUTPUT)
+                self._send(openflow.PACKET_OUT, openflow.packet_out(actions, advertisement(mac, address, _SOURCE.packed)))
 
 
 async def run(switch: Switch) -> None:
     """Runs until cancelled."""
-    await flow_monitor.run(switch, "NAT announcements", _PATTERNS, _Announcer)
+    name = "NAT announcements"
+    keeper = FlowKeeper(switch, name, lambda: openflow.add(_NOT_LEARNED))
+    await asyncio.gather(keeper.run(), flow_monitor.run(switch, name, _PATTERNS, _Announcer))

@@ -39,6 +39,7 @@ FIELDS = {
     "reg14": (_NICIRA, 14, 4),
     "reg15": (_NICIRA, 15, 4),
     "ip_frag": (_NICIRA, 26, 1),
+    "pkt_mark": (_NICIRA, 33, 4),
     "ct_state": (_NICIRA, 105, 4),
     "ct_zone": (_NICIRA, 106, 2),
     "ct_mark": (_NICIRA, 107, 4),

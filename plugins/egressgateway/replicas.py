@@ -50,7 +50,7 @@ class Replica(NamedTuple):
             return f"is cut off from the external network: {self.why_cut_off}"
         if self.why_not_running or self.session is None or self.session.is_up:
             return self.why_not_running
-        return f"does not answer BFD from node {self.session.node}"
+        return f"does not answer BFD from node {self.session.node} (if that lasts, delete the Pod)"
 
 
 def is_configured_by_agent(pod: Pod) -> bool:
