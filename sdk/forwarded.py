@@ -35,6 +35,7 @@ __all__ = [
     "lost_in_userspace",
     "notes",
     "rivals",
+    "unserved_hosts",
     "unserved_peers",
     "unserved_pods",
 ]
@@ -134,6 +135,13 @@ def unserved_peers(vpc: str, view: View) -> Iterator[str]:
         if any(route.next_hop_ip in own and (route.cidr.endswith("/0") or route.policy == "policySrc") for route in routes):
             yield f"peers that leave through this Vpc, such as {peering.remote_vpc}, get no reply; use the target's address or an OvnFip"
             return
+
+
+def unserved_hosts(vpc: str, view: View, cluster: ClusterConfig) -> Iterator[str]:
+    """A message if the router of the custom *vpc* has a port in a VLAN of Pods. It answers hosts there by that port, without NAT."""
+    if vpc != cluster.router and (blocks := view.interconnected_blocks(vpc)):
+        listed = ", ".join(map(str, blocks[:_MAX_NAMED])) + (" and others" if len(blocks) > _MAX_NAMED else "")
+        yield f"hosts in {listed} get no reply, because of u2oInterconnection; let them ask the target, by a route to the router's address"
 
 
 def filter_note(lease: AddressLease, message: str) -> MapEntries:

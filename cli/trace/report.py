@@ -73,7 +73,7 @@ def _conclusion(comparison: TraceComparison) -> Iterator[str]:
     condition = f", if the physical network has a route to {journey.needs_route}" if journey.needs_route and outcome.verdict.passes else ""
     verdict = f"{outcome.verdict.value}{condition}" + (f": {outcome.reason}" if outcome.reason else "")
     if live := _contradiction(comparison):
-        verdict = f"{live.verdict.value} according to {live.by}, but should be {verdict}"
+        verdict = f"{live.verdict.value} according to {live.by}; desired: {verdict}"
     yield f"verdict: {verdict}"
     for other in comparison.alternatives:
         if (other.verdict, other.seen) != (outcome.verdict, outcome.seen):

@@ -318,7 +318,7 @@ class _Walk:
         self.way.last = self.packet
         if (out := self._enter(switch, inport, out)) is None:
             return None
-        if out is not inport and there not in ("", self.packet.node):
+        if (out is not inport or out.peer) and there not in ("", self.packet.node):
             if switch.wire:  # no tunnel is used on such a switch
                 self._leave(switch, switch.wire)
                 self.move(there)

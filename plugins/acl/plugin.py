@@ -35,6 +35,7 @@ from ovnloom.sdk import (
     Pod,
     Subnet,
     View,
+    Warn,
     Worker,
     Wrong,
     condition,
@@ -89,6 +90,7 @@ class AclPlugin(Plugin):
                     yield from security_group.problems(obj)
             case Subnet():
                 yield from switch_rows.problems(obj)
+                yield from map(Warn, switch_rows.warnings(obj))
             case Pod() if not _NAMES_GROUPS.isdisjoint(obj.metadata.annotations):
                 yield from security_group.pod_problems(obj)
 

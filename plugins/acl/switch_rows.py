@@ -55,6 +55,15 @@ def problems(subnet: Subnet) -> Iterator[str]:
             yield f"{field}.match: is empty; write what packets are meant in OVN's words, like ip4.src == 10.0.0.0/24"
 
 
+def warnings(subnet: Subnet) -> Iterator[str]:
+    for index, acl in enumerate(subnet.spec.acls if subnet.spec.enable_lb is not False else ()):
+        if (acl.action, acl.direction) == ("allow-stateless", "from-lport") and ".dst" not in acl.match:
+            yield (
+                f"spec.acls[{index}]: Services, forwarded ports and replies through gateways need connection tracking, which "
+                "allow-stateless turns off; name the destinations in the match, or use allow-related"
+            )
+
+
 def switch_rows(subnet: Subnet, to_router: str, nodes: str, view: View) -> Iterator[Row]:
     """*to_router* is the switch's port to its router.
 

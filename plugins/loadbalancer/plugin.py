@@ -36,6 +36,7 @@ from ovnloom.sdk.forwarded import (
     lost_in_userspace,
     notes,
     rivals,
+    unserved_hosts,
     unserved_peers,
     unserved_pods,
 )
@@ -153,6 +154,7 @@ class LoadBalancerPlugin(Plugin):
         yield from (f"spec.ports: {rival}" for rival in rivals(frontend.forwarded(service), view, self.cluster))
         yield from unserved_pods(frontend.vpc, view, self.cluster)
         yield from unserved_peers(frontend.vpc, view)
+        yield from unserved_hosts(frontend.vpc, view, self.cluster)
         yield from lost_in_userspace(frontend.vpc, view, balanced=True, udp=any(one.protocol == "udp" for one in frontend.backends))
 
     def _ingress(self, service: Service, view: View) -> list[Ingress]:

@@ -7,10 +7,10 @@ from collections.abc import Iterator
 from ovnloom.plugins.nat import load_balancer
 from ovnloom.plugins.nat.decision import Translation, with_same_target
 from ovnloom.plugins.nat.placement import placement_of
-from ovnloom.plugins.nat.policies import ways_of
+from ovnloom.plugins.nat.policies import target_subnets, ways_of
 from ovnloom.plugins.nat.rules import OVN_DNAT_RULES, OVN_FIPS, OvnDnatRule, OvnFip, OvnSnatRule, RouterLBRule, kind_and_name
-from ovnloom.sdk import NODES, PODS, ClusterConfig, Node, View, net
-from ovnloom.sdk.forwarded import Forwarded, Rival, lost_in_userspace, rivals, unserved_peers, unserved_pods
+from ovnloom.sdk import NODES, PODS, ClusterConfig, Node, View
+from ovnloom.sdk.forwarded import Forwarded, Rival, lost_in_userspace, rivals, unserved_hosts, unserved_peers, unserved_pods
 from ovnloom.sdk.names import POD_MTU, USERSPACE_DATAPATH
 
 
@@ -59,15 +59,14 @@ def _limits(translation: Translation, view: View, cluster: ClusterConfig) -> Ite
         udp = whole or any(protocol == "udp" for protocol, _, _ in forwarded_ports(translation, view).sockets)
         yield from lost_in_userspace(translation.vpc, view, balanced=not whole, udp=udp)
         yield from () if whole else unserved_peers(translation.vpc, view)
-        yield from _hosts_beside_targets(translation, view)
+        yield from [*unserved_hosts(translation.vpc, view, cluster)] or _hosts_beside_targets(translation, view)
+    if isinstance(rule, OvnFip | OvnDnatRule) and rule.spec.ip_type == "vip" and not target.switch_rules and not by_own_router:
+        yield "the Pod that holds the Vip gets no reply at this address; let it use the Vip"
 
 
 def _hosts_beside_targets(translation: Translation, view: View) -> Iterator[str]:
     """A target answers hosts of its own VLAN directly, so the router cannot translate the reply."""
-    subnets = [translation.target.subnet]
-    for address in load_balancer.current_backends(translation, view):
-        subnets += view.overlapping_subnets(translation.vpc, [net.network(f"{address}/{128 if ':' in address else 32}")])
-    for name in sorted({subnet.metadata.name for subnet in subnets if subnet and subnet.spec.vlan}):
+    for name in (subnet.metadata.name for subnet in target_subnets(translation, view) if subnet.spec.vlan):
         yield f"hosts in Subnet {name} get no reply from a target on their own VLAN; let them use its own address"
 
 
@@ -105,6 +104,8 @@ def _lost_datagrams(rule: OvnFip, translation: Translation, view: View, cluster:
     # It also mistakes the request that comes back for the one that left, because both are tracked at one port in a row.
     if userspace and translation.vpc != cluster.router and placement_of(rule, translation, view, cluster).mac:
         yield "on the userspace datapath, the Pod may not reach itself at a distributed rule; set spec.type: centralized"
+    if userspace and translation.vpc != cluster.router and view.interconnected_blocks(translation.vpc):  # too many recirculations
+        yield "on the userspace datapath, Pods on a VLAN of this Vpc may get no reply; let them use the Pod's own address"
     is_smaller = subnet and usual.isdecimal() and 0 < (subnet.spec.mtu or 0) < int(usual[:6])
     if subnet and is_smaller and not userspace and translation.vpc != cluster.router:
         # OVN sends no ICMP error for a packet that has turned around at the external port.

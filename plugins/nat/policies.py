@@ -15,7 +15,7 @@ from ovnloom.plugins.nat.decision import Translation, with_same_target
 from ovnloom.plugins.nat.pods import is_generated
 from ovnloom.plugins.nat.routing import Routing, destinations, has_gateways, routing_of
 from ovnloom.plugins.nat.rules import OVN_FIPS, OvnDnatRule, OvnFip, OvnSnatRule, kind_and_name, kind_of, parse_block
-from ovnloom.sdk import ClusterConfig, Contribution, Row, RowKey, Value, View, net, older_first, reserve_priority
+from ovnloom.sdk import ClusterConfig, Contribution, Row, RowKey, Subnet, Value, View, net, older_first, reserve_priority
 from ovnloom.sdk.replies import return_paths
 
 MAX_NAMED = 3  # networks in a message
@@ -103,8 +103,12 @@ def contributions(translation: Translation, view: View, cluster: ClusterConfig) 
     for way in ways:
         yield from _rows(way, translation, view, cluster)
     if ways:
-        sources = load_balancer.current_backends(translation, view) or translation.target.blocks
-        yield from return_paths(view.overlapping_subnets(translation.vpc, [*map(parse_block, sources)]), view, cluster)
+        yield from return_paths(target_subnets(translation, view), view, cluster)
+
+
+def target_subnets(translation: Translation, view: View) -> Sequence[Subnet]:
+    sources = load_balancer.current_backends(translation, view) or translation.target.blocks
+    return view.overlapping_subnets(translation.vpc, [*map(parse_block, sources)])
 
 
 def _rows(way: Way, translation: Translation, view: View, cluster: ClusterConfig) -> Iterator[Row]:
@@ -154,10 +158,13 @@ def _in_default_vpc(traffic: Traffic, translation: Translation, routing: Routing
 def _in_custom_vpc(traffic: Traffic, translation: Translation, routing: Routing, view: View) -> Way:
     """An OvnSnatRule is no way out here. If a route may lead to a NAT gateway, hosts in the external Subnet are still reached directly."""
     family = traffic.family
+    on_vlan = any(not subnet.routed_by_vpc for subnet in target_subnets(translation, view))  # a policy leads to that VLAN's gateway
     if isinstance(translation.rule, OvnSnatRule):
+        if on_vlan and translation.target.subnet:
+            return Way(traffic, Priorities(BLOCK.to_gateway, 0))
         return Way(traffic, Priorities(PAST_NAT_GATEWAYS, 0) if routing.inward else None)
     priorities, is_default = traffic.priorities, routing.has_default_route(family)
-    diverted = bool(routing.rerouted_to(family, here=False)) or has_gateways(translation.vpc, view)
+    diverted = on_vlan or bool(routing.rerouted_to(family, here=False)) or has_gateways(translation.vpc, view)
     if not diverted and any(policy.priority <= priorities.routed for policy in routing.policies):
         priorities = AFTER_POLICY_ROUTES[priorities]
     routes_suffice = is_default and not diverted and not routing.has_other_way_out(family)

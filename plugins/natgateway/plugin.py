@@ -244,6 +244,8 @@ class NatGatewayPlugin(Plugin):
             view.get(GATEWAYS, mapping.gateway)  # records the read, so that the status follows the active Pod
             for message in self._without_route(rule, mapping, view):
                 view.warn(message, "NoRoute")
+            for message in replies.shared_targets(rule, mapping, view):
+                view.warn(message, "SharedTarget")
             labels = {"vpc-nat-gw-name": mapping.gateway, "eip_v4_ip": net.first_of_each_family(mapping.external)[0]}
             yield _labels(key_of(kind, rule), {**labels, "vpc_dnat_eport": str(mapping.external_port or "")})
             yield Annotations(key_of(kind, rule), {EIP_OF_RULE: mapping.eip})

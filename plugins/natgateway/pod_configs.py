@@ -95,6 +95,7 @@ def _routes(gateway: Gateway, view: View, cluster: ClusterConfig) -> Iterator[Ro
         Route(DEFAULT_ROUTES[family_of(address)], EXTERNAL, address, onlink) for address in outside.spec.gateway.split(",") if address
     )
     yield from (Route(str(block), EXTERNAL) for block in outside.blocks if onlink)
+    yield from (Route(str(block), INTERNAL) for block in lan.blocks)  # a running Pod keeps its prefix length when its Subnet grows
     subnets = [subnet for subnet in view.select(SUBNETS, "vpc", gateway.spec.vpc) if subnet.on_router and in_ovn(subnet.spec.provider)]
     in_vpc = [block for subnet in subnets for block in subnet.applied_blocks]
     # The router would tell the sender of a larger packet too, but quote an inner address that the sender does not know.

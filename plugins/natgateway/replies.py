@@ -9,7 +9,7 @@ from ovnloom.plugins.natgateway.gateways import Gateway
 from ovnloom.plugins.natgateway.model import GATEWAYS, family_of
 from ovnloom.plugins.natgateway.replicas import Replica
 from ovnloom.plugins.natgateway.rows import internal_blocks, set_prefix
-from ovnloom.plugins.natgateway.rules import IptablesSnatRule, NatMapping, rules_of_gateway
+from ovnloom.plugins.natgateway.rules import IptablesSnatRule, NatMapping, Rule, kind_and_name, kind_of, rules_of_gateway, targets
 from ovnloom.sdk import SUBNETS, ClusterConfig, Contribution, Row, RowKey, SetElement, Value, View, net, reserve_priority
 from ovnloom.sdk.names import in_ovn
 from ovnloom.sdk.replies import BY_GATEWAY_POD, marked_replies, return_paths, unmarked
@@ -56,13 +56,27 @@ def against_leaks(gateway: Gateway, view: View, cluster: ClusterConfig) -> Itera
             yield from guard.after(front, mapping.internal, mapping.protocol, mapping.internal_port)
 
 
-def _marks(gateway: Gateway, mac: str, targets: Collection[str], view: View, cluster: ClusterConfig, *, for_all: bool) -> Iterator[Row]:
+def shared_targets(rule: Rule, mapping: NatMapping, view: View) -> Iterator[str]:
+    """A message if another gateway of the Vpc leads to the same target. The router cannot tell whose replies are whose."""
+    own = view.get(GATEWAYS, mapping.gateway)
+    others = (other for target in targets(rule, mapping) for other in view.scan(kind_of(rule), "target", target))
+    for other in others:
+        gateway = view.get(GATEWAYS, other.status.nat_gw_dp) if other.status.nat_gw_dp != mapping.gateway else None
+        if own and gateway and gateway.spec.vpc == own.spec.vpc and other.metadata.name != rule.metadata.name:
+            yield (
+                f"spec.internalIp: {kind_and_name(other)} leads to the same target through gateway {gateway.metadata.name}, so the "
+                "clients of one of the two get no reply; use one gateway, or another target"
+            )
+            return
+
+
+def _marks(gateway: Gateway, mac: str, addresses: Collection[str], view: View, cluster: ClusterConfig, *, for_all: bool) -> Iterator[Row]:
     """In its own Subnet the gateway's *mac* tells its requests from others. Behind the router their TTL does."""
     lan = gateway.lan
     yield from marked_replies(lan, f"eth.src == {mac} && ip", BY_GATEWAY_POD, view)
     yield unmarked(lan, BY_GATEWAY_POD)
     own_blocks = lan.blocks
-    remote = [address for address in map(net.address, targets) if not any(block.contains(address) for block in own_blocks)]
+    remote = [address for address in map(net.address, addresses) if not any(block.contains(address) for block in own_blocks)]
     for found in view.select(SUBNETS, "vpc", gateway.spec.vpc) if remote or for_all else ():
         subnet = view.applied_subnet(found.metadata.name)
         if not (subnet and subnet.on_router and in_ovn(subnet.spec.provider)) or found.metadata.name == lan.metadata.name:

@@ -152,6 +152,11 @@ def in_effect(rule: Rule) -> NatMapping | None:
     return mapping and mapping._replace(gateway=status.nat_gw_dp, external=_external(status.v4ip, status.v6ip))
 
 
+def targets(rule: Rule, mapping: NatMapping) -> list[str]:
+    """The sockets, or whole addresses, to which it lets connections in."""
+    return [] if isinstance(rule, IptablesSnatRule) else [f"{one} {mapping.protocol} {mapping.internal_port}" for one in mapping.internal]
+
+
 def as_status(rule: Rule, mapping: NatMapping | None) -> Mapping[str, str]:
     """The fields that ``in_effect`` reads."""
     effect = mapping or NatMapping("", ())
@@ -201,6 +206,7 @@ _INDEXES = {
     "gateway": lambda rule: [rule.status.nat_gw_dp] if rule.status.nat_gw_dp else [],
     "eip": lambda rule: [effect.eip] if (effect := in_effect(rule)) else [],
     "named eip": lambda rule: [rule.spec.eip],
+    "target": lambda rule: targets(rule, effect) if (effect := in_effect(rule)) else [],
     "claim": lambda rule: claims(rule, in_effect(rule)),
     "exclusive claim": lambda rule: claims(rule, effect) if (effect := in_effect(rule)) and not effect.shared else [],
 }

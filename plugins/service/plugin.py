@@ -36,9 +36,10 @@ from ovnloom.sdk import (
     hookimpl,
     ip_object,
     key_of,
+    net,
     recorded_ip_object,
 )
-from ovnloom.sdk.names import LOGICAL_ROUTER, LOGICAL_SWITCH
+from ovnloom.sdk.names import DEFAULT_PROVIDER, LOGICAL_ROUTER, LOGICAL_SWITCH
 from ovnloom.sdk.tenants import NOT_ALLOWED
 
 OF_OTHER_PLUGIN = "Services are balanced by the CNI plugin that makes eth0 (cluster.nonPrimaryCni); for a Vpc, create a SwitchLBRule"
@@ -155,8 +156,20 @@ class ServicePlugin(Plugin):
             yield SpecDefault(key_of(SUBNETS, subnet), "enableLb", True)
         if self._has_load_balancers(subnet, view):
             yield rows.on_switch(name, spec.vpc or self.cluster.router)
+            if reason := self._why_no_dns(subnet, view):
+                view.warn(reason, "NoClusterDNS")
         if spec.vlan and spec.enable_external_lb_address:
             yield from rows.announced_pools(subnet, view.select(SERVICES, "with ingress", "true"))
+
+    def _why_no_dns(self, subnet: Subnet, view: View) -> str:
+        """Kubelets usually name only the first address of the cluster's DNS."""
+        families = {block.version for block in subnet.blocks}
+        is_for_pods = subnet.on_router and subnet.spec.provider in ("", DEFAULT_PROVIDER)
+        dns = view.get(SERVICES, "kube-dns", "kube-system") if is_for_pods and len(families) == 1 else None
+        server = next(filter(net.is_address, dns.spec.cluster_ips), "") if dns else ""
+        if not server or net.address(server).version in families:
+            return ""
+        return f"spec.cidrBlock: its Pods cannot reach the DNS server {server}; add a CIDR of that family, or set their dnsConfig"
 
     def _has_load_balancers(self, subnet: Subnet, view: View) -> bool:
         """Whether Services are balanced on its switch, if it has one yet."""

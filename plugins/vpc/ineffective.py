@@ -13,6 +13,8 @@ from ovnloom.plugins.vpc.model import NetworkSet, Vpc, destination
 from ovnloom.sdk import SUBNETS, ClusterConfig, Subnet, View, Wrong, net, shown
 from ovnloom.sdk.names import TRANSIT_ADDRESSES
 
+ABOVE_EGRESS, ABOVE_ALL = 29900, 32000  # priorities above the policies that plugins have for egress, and above all of theirs
+
 
 def ineffective_fields(vpc: Vpc, cluster: ClusterConfig, view: View) -> Iterator[str]:
     """A message for each such field. *vpc* must have passed validation."""
@@ -33,6 +35,16 @@ def unmet_references(vpc: Vpc, subnets: Sequence[Subnet], cluster: ClusterConfig
     yield from peerings.remote_problems(vpc, view)
     yield from external.problems(vpc, cluster, view)
     yield from bfd.problems(vpc, subnets, external.ports_of(vpc, cluster, view), view)
+
+
+def overruled_drops(vpc: Vpc) -> Iterator[str]:
+    """A message for the first drop that a NAT rule, load balancer or gateway would undo, whenever somebody creates one."""
+    low = [index for index, policy in enumerate(vpc.spec.policy_routes) if policy.action == "drop" and policy.priority < ABOVE_EGRESS]
+    for index in low[:1]:
+        yield (
+            f"spec.policyRoutes[{index}].priority: this drop does not apply between Subnets, and peers, gateways, NAT rules and load "
+            f"balancers may overrule it; use {ABOVE_EGRESS} or more for traffic that leaves the Vpc, or {ABOVE_ALL} for all"
+        )
 
 
 def _default_subnet(vpc: Vpc, view: View) -> Iterator[str]:

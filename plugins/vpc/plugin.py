@@ -8,7 +8,7 @@ from dataclasses import replace
 from ovnloom.plugins.vpc import bfd, default_gateway, explain, external, model, peerings, ports, rows, source_routes
 from ovnloom.plugins.vpc.external import ExternalPort
 from ovnloom.plugins.vpc.fields import FIELDS
-from ovnloom.plugins.vpc.ineffective import ineffective_fields, unmet_references
+from ovnloom.plugins.vpc.ineffective import ineffective_fields, overruled_drops, unmet_references
 from ovnloom.plugins.vpc.model import CONFIG_MAPS, OVN_EIPS, PROVIDER_NETWORKS, VLANS, VPCS, ConfigMap, Vpc
 from ovnloom.sdk import (
     CONDITIONED_NODES,
@@ -203,6 +203,7 @@ class VpcPlugin(Plugin):
     def _route_warnings(self, vpc: Vpc, view: View) -> Iterable[Warn]:
         """Warnings about parts of routes that have no effect. The routes are created anyway: Kube-OVN itself writes such routes."""
         yield from (message for message in model.match_errors(vpc) if isinstance(message, Warn))
+        yield from map(Warn, overruled_drops(vpc))
         external_ports = external.ports_of(vpc, self.cluster, view)
         for index, route in enumerate(vpc.spec.static_routes):
             where = f"spec.staticRoutes[{index}]"

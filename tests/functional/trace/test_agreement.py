@@ -205,7 +205,7 @@ async def test_a_row_that_was_changed_by_hand(bridge: Bridge) -> None:
     comparison = await trace(bridge, "default/a", "default/b:80")
     assert comparison.agree is False
     assert "ovn-trace: allowed, reaches b.default   <- DISAGREES" in report.text(comparison)
-    assert "verdict: allowed according to ovn-trace, but should be dropped" in report.text(comparison)
+    assert "verdict: allowed according to ovn-trace; desired: dropped" in report.text(comparison)
     assert command.exit_code(comparison) == command.DISAGREED
 
 

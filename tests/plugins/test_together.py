@@ -1,0 +1,84 @@
+"""Where two features meet outside of the table of all paths: the packet passes, or an object says why not."""
+
+from __future__ import annotations
+
+from typing import Any
+
+import pytest
+
+from ovnloom.sdk.names import POD_MTU, USERSPACE_DATAPATH
+from ovnloom.sdk.node import NextHop, PodRoute
+from ovnloom.sdk.testing import FakeCluster, node, pod
+from tests.cli.test_trace import traced
+from tests.plugins.nat.test_rules import E1, E2, cluster, dnat, fip, snat
+from tests.plugins.nat.test_ways import DEFAULT, FAR, note
+from tests.plugins.nat.words import told
+from tests.plugins.natgateway import objects as nat_gateway
+from tests.plugins.service.words import service
+from tests.plugins.vpc.objects import gateway, manifest, physical
+
+__all__ = ["cluster"]
+LAB = [
+    manifest("Vpc", "blue", namespaces=["shop", "lab"], staticRoutes=[DEFAULT]),
+    *physical("lab", "10.7.0.0/24", tag=7, vpc="blue", u2oInterconnection=True, namespaces=["lab"]),
+]
+
+
+@pytest.mark.parametrize("rule", [fip(ipName="c.lab"), snat(vpcSubnet="lab")], ids=["OvnFip", "OvnSnatRule"])
+def test_nat_for_a_vlan_of_a_custom_vpc(cluster: FakeCluster, rule: dict[str, Any]) -> None:
+    cluster.apply(*LAB)
+    cluster.apply(pod("c", "lab"), rule)
+    outcome = traced(cluster, "lab/c", f"{FAR}:80").journey.outcome
+    assert outcome.verdict.passes and str(outcome.seen) == E1
+
+
+def test_whom_such_a_vpc_does_not_answer(cluster: FakeCluster) -> None:
+    cluster.apply(fip(), *LAB)
+    assert "hosts in 10.7.0.0/24 get no reply" in note(cluster, "f") and "userspace" not in note(cluster, "f")
+    cluster.apply(node("n1", annotations={USERSPACE_DATAPATH: "true", POD_MTU: "1400"}))
+    assert "Pods on a VLAN of this Vpc" in note(cluster, "f")
+
+
+def test_a_trace_reaches_a_distributed_ovnfip_of_the_same_vpc(cluster: FakeCluster) -> None:
+    cluster.apply(gateway(2), pod("c", "shop", "n2"), fip(ipName="c.shop", type="distributed"), snat(ovnEip="e2", ipName="b.shop"))
+    trace = traced(cluster, "shop/b", f"{E1}:80")
+    assert trace.journey.outcome.verdict.passes and str(trace.journey.outcome.seen) == E2
+    assert trace.packet.eth_dst == cluster.rows("Logical_Router_Port")["blue-blue-1"]["mac"]
+
+
+def test_the_holder_of_a_vip_is_named(cluster: FakeCluster) -> None:
+    cluster.apply(manifest("Vip", "v", subnet="blue-1"), dnat(ipType="vip", ipName="v"))
+    assert "the Pod that holds the Vip" in note(cluster, "d")
+
+
+def test_a_drop_that_others_may_overrule_gets_a_warning(cluster: FakeCluster) -> None:
+    drop = {"action": "drop", "match": f"ip4.dst == {FAR}"}
+    cluster.apply(fip(), manifest("Vpc", "blue", policyRoutes=[{**drop, "priority": 29900}]))
+    assert not told(cluster, "blue") and not traced(cluster, "shop/a", f"{FAR}:80").desired.verdict.passes
+    cluster.apply(manifest("Vpc", "blue", policyRoutes=[{**drop, "priority": 1000}]))
+    assert "use 29900 or more" in told(cluster, "blue")
+
+
+@pytest.mark.parametrize(("match", "warns"), [("ip", True), ("ip4.dst == 192.0.2.0/24", False)])
+def test_a_stateless_acl_for_all_destinations_gets_a_warning(cluster: FakeCluster, match: str, warns: bool) -> None:
+    acl = {"direction": "from-lport", "priority": 1500, "match": match, "action": "allow-stateless"}
+    cluster.apply(manifest("Subnet", "blue-1", acls=[acl]))
+    assert ("need connection tracking" in told(cluster, "blue-1")) == warns
+
+
+def test_a_subnet_without_the_family_of_the_dns_server_gets_a_warning(cluster: FakeCluster) -> None:
+    cluster.apply(service("kube-dns", "kube-system", clusterIPs=["10.96.0.10"]), manifest("Subnet", "six", cidrBlock="fd00:6::/64"))
+    assert "cannot reach the DNS server 10.96.0.10" in told(cluster, "six") and not told(cluster, "blue-1")
+
+
+def test_a_nat_gateway_reaches_all_of_its_grown_subnet() -> None:
+    cluster = nat_gateway.serving(manifest("Subnet", "web", cidrBlock=nat_gateway.LAN.replace("10.0.1.0/24", "10.0.0.0/23")))
+    assert PodRoute("10.0.0.0/23", (NextHop("eth0"),)) in nat_gateway.state(cluster)
+
+
+def test_two_nat_gateways_with_one_target_say_so() -> None:
+    cluster = nat_gateway.serving(nat_gateway.gateway("second"), nat_gateway.eip("e1"), nat_gateway.eip("e2", natGwDp="second"))
+    nat_gateway.apply(cluster, nat_gateway.dnat("one", "e1", 80), nat_gateway.dnat("two", "e2", 80, to=8001))
+    assert not told(cluster, "one")
+    nat_gateway.apply(cluster, nat_gateway.dnat("two", "e2", 80))
+    assert "through gateway second" in told(cluster, "one") and "through gateway gw" in told(cluster, "two")
