@@ -77,6 +77,7 @@ def test_routes_lead_to_the_vpc_and_outside() -> None:
     cluster = serving(routes=[*given, {"cidr": "203.0.113.0/24", "nextHopIP": "198.51.100.9"}])
     cluster.apply(manifest("Subnet", "later", vpc="blue", cidrBlock="fd00:3::/64"))
     assert routes(cluster) == {
+        **{"10.0.1.0/24": "eth0 ", "fd00:1::/64": "eth0 "},
         **{"0.0.0.0/0": "net1 198.51.100.1", "::/0": "net1 2001:db8::1", "203.0.113.0/24": "net1 198.51.100.9"},
         **{
             "10.96.0.0/12": "eth0 10.0.1.1",
