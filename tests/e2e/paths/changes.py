@@ -11,7 +11,7 @@ from tests.e2e.paths import model
 from tests.e2e.paths.model import Case, Peer
 from tests.e2e.paths.network import CLOSED_PORT, PORT, Network, Server
 from tests.e2e.paths.site import Site
-from tests.e2e.paths.table import BY_NODE, WayIn, WayOut
+from tests.e2e.paths.table import BY_NODE, CUSTOM_VPCS, WayIn, WayOut
 
 PATIENCE = 30  # seconds. A flow that a change has missed goes on for ever
 WATCH = 0.6  # seconds in which each flow sends three times
@@ -91,7 +91,8 @@ def _under(
     def old_target(case: Case) -> str:
         """Who must stop getting the flow, if anybody."""
         drains = case.request.protocol == "tcp" and (case.way in SERVICES or (case.way, case.peer) == (WayIn.DNAT, Peer.POD))
-        kept_by_kube_proxy = case.way in BY_NODE and not after  # kubernetes/kubernetes#141371
+        is_service = case.way in (WayIn.CLUSTER_IP, WayIn.LOAD_BALANCER) and case.server.target.place not in CUSTOM_VPCS
+        kept_by_kube_proxy = (case.way in BY_NODE or (is_service and case.peer == Peer.NODE)) and not after  # kubernetes/kubernetes#141371
         old = before.get(case.server.name, "")
         return "" if drains or kept_by_kube_proxy or old == after.get(case.server.name) else old
 
