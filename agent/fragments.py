@@ -1,9 +1,10 @@
-"""Lets OVN see the ports of UDP fragments on the userspace datapath.
+"""Lets OVN see the ports of UDP fragments.
 
-Connection tracking in the kernel hands on the reassembled datagram. In userspace it hands on the fragments, which have no ports, so they
-miss every load balancer, ACL and router policy that names one. But each of them carries the addresses and ports of its connection. The
-flows here stand before OVN's in the stages that match ports, and repeat the lookup with those. All fragments of a datagram then get the
-verdict of the whole, and no packet is changed.
+Connection tracking in the kernel hands on the reassembled datagram, so only one stage needs help there.
+
+In userspace it hands on the fragments, which have no ports, so they miss every load balancer, ACL and router policy that names one. But
+each of them carries the addresses and ports of its connection. The flows here stand before OVN's in the stages that match ports, and repeat
+the lookup with those. All fragments of a datagram then get the verdict of the whole, and no packet is changed.
 """
 
 from __future__ import annotations
@@ -31,6 +32,7 @@ MATCH_PORTS = {
     "lr_out_undnat": 46,
 }
 LS_IN_PRE_ACL, LS_IN_STATEFUL, LS_OUT_PRE_ACL = 12, 29, 47
+_REASSEMBLED = 240  # a table that OVN does not use
 
 _COOKIE = 0x6F766E6C6F6F6D04
 _PRIORITY = 65533  # OVN has more only where it skips a stage
@@ -42,6 +44,7 @@ _COMMIT, _DROP, _BLOCK = 1 << 1, 1 << 9, 1 << 10  # in reg0 of a switch: to comm
 _NO_PODS_PORT = {"reg13": Bits(0, 0xFFFF)}  # ports of and to routers have no zone
 _ROUTED = 1 << 0  # OVN's flags.loopback, in reg10
 _SAVED, _SEEN, _FROM_TUNNEL = 1 << 25, 1 << 26, 1 << 27  # unused there; OVN clears the flags on the way to the next switch or router
+_ROUTED_ELSEWHERE = {**_UNTRACKED, "reg10": Bits(_FROM_TUNNEL, _FROM_TUNNEL), **_NO_PODS_PORT}
 
 _IPV4: Match = {"eth_type": 0x0800, "ip_proto": 17, "ip_frag": Bits(1, 1)}
 _IPV6: Match = {"eth_type": 0x86DD, "ip_frag": Bits(1, 1)}  # later fragments do not show their protocol
@@ -52,11 +55,27 @@ _LATER_FRAGMENTS: list[Match] = [{**_IPV4, "udp_dst": 0}, {**_IPV6, "ip_frag": B
 
 
 async def run(switch: Switch) -> None:
-    """Runs until cancelled. On the kernel's datapath it does nothing."""
-    await switch.changes.wait_until(lambda: switch.userspace)
-    first, *others = [*_lookups(), *_own_zone(), *_hidden_ports()]
-    messages = b"".join([openflow.match_ports_of_fragments(), *map(openflow.add, [first._replace(watched=True), *others])])
-    await FlowKeeper(switch, "fragments", lambda: messages if switch.userspace else b"").run()
+    """Runs until cancelled."""
+
+    def messages() -> bytes:
+        first, *others = [*_marks_of_tunnels(), *([*_lookups(), *_own_zone(), *_hidden_ports()] if switch.userspace else _reassembly())]
+        mode = openflow.match_ports_of_fragments() if switch.userspace else b""
+        return b"".join([mode, *map(openflow.add, [first._replace(watched=True), *others])])
+
+    await FlowKeeper(switch, "fragments", messages).run()
+
+
+def _marks_of_tunnels() -> Iterator[Flow]:
+    yield from _before(0, {"reg10": Bits(0, _SEEN), "tunnel_id": 0}, _flags(_SEEN), _PRIORITY + 1)
+    yield from _before(0, {"reg10": Bits(0, _SEEN)}, _flags(_SEEN | _FROM_TUNNEL))
+
+
+def _reassembly() -> Iterator[Flow]:
+    """For the kernel. The gateway node matches the port of a reply before it tracks it, so fragments would keep their inner address."""
+    table, once = MATCH_PORTS["lr_out_undnat"], openflow.set_field("reg10", Bits(0, _FROM_TUNNEL))
+    for packets in _FRAGMENTS:
+        yield Flow(_COOKIE, _PRIORITY, {**packets, **_ROUTED_ELSEWHERE}, once + openflow.ct(_ZONE, _REASSEMBLED), table)
+    yield Flow(_COOKIE, _PRIORITY, {}, openflow.ct_clear() + openflow.resubmit(table), _REASSEMBLED)
 
 
 def _lookups() -> Iterator[Flow]:
@@ -83,11 +102,7 @@ def _own_zone() -> Iterator[Flow]:
     yield from _before(LS_IN_STATEFUL, {**in_switch, **tracked_here, "reg0": Bits(_COMMIT, _COMMIT)}, no_commit)
 
     yield from _tracking("lr_in_policy", {**in_router, **_UNTRACKED})
-
-    # Replies that were routed on another node.
-    yield from _before(0, {"reg10": Bits(0, _SEEN), "tunnel_id": 0}, _flags(_SEEN), _PRIORITY + 1)
-    yield from _before(0, {"reg10": Bits(0, _SEEN)}, _flags(_SEEN | _FROM_TUNNEL))
-    yield from _tracking("lr_out_undnat", {**_UNTRACKED, "reg10": Bits(_FROM_TUNNEL, _FROM_TUNNEL), **_NO_PODS_PORT})
+    yield from _tracking("lr_out_undnat", _ROUTED_ELSEWHERE)
 
     yield from _before(LS_OUT_PRE_ACL, tracked_here, openflow.ct_clear())  # or OVN would take that state for its own
 
