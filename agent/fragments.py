@@ -58,7 +58,8 @@ async def run(switch: Switch) -> None:
     """Runs until cancelled."""
 
     def messages() -> bytes:
-        first, *others = [*_marks_of_tunnels(), *([*_lookups(), *_own_zone(), *_hidden_ports()] if switch.userspace else _reassembly())]
+        first, *others = _marks_of_tunnels()
+        others += [*_lookups(), *_own_zone(), *_hidden_ports()] if switch.userspace else [*_reassembly()]
         mode = openflow.match_ports_of_fragments() if switch.userspace else b""
         return b"".join([mode, *map(openflow.add, [first._replace(watched=True), *others])])
 
