@@ -8,6 +8,7 @@ gateway. A Vpc whose routes do all that by themselves gets neither.
 from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
+from functools import partial
 from typing import NamedTuple
 
 from ovnloom.plugins.nat import load_balancer
@@ -82,7 +83,8 @@ class Way(NamedTuple):
 
 def ways_of(translation: Translation, view: View, cluster: ClusterConfig) -> Iterator[Way]:
     routing = routing_of(translation.vpc, translation.external.subnet, translation.target.subnet, view, cluster)
-    choose = _in_default_vpc if translation.vpc == cluster.router else _in_custom_vpc
+    on_vlan = any(not subnet.routed_by_vpc for subnet in target_subnets(translation, view))  # a policy leads to that VLAN's gateway
+    choose = _in_default_vpc if translation.vpc == cluster.router else partial(_in_custom_vpc, on_vlan=on_vlan)
     for traffic in _traffic(translation, view, cluster):
         way = choose(traffic, translation, routing, view)
         winner = _preferred_rule(traffic, translation, routing, view, cluster)
@@ -155,10 +157,9 @@ def _in_default_vpc(traffic: Traffic, translation: Translation, routing: Routing
     return Way(traffic, traffic.priorities, "" if for_private_networks else _gateway(traffic.family, translation, routing))
 
 
-def _in_custom_vpc(traffic: Traffic, translation: Translation, routing: Routing, view: View) -> Way:
+def _in_custom_vpc(traffic: Traffic, translation: Translation, routing: Routing, view: View, *, on_vlan: bool) -> Way:
     """An OvnSnatRule is no way out here. If a route may lead to a NAT gateway, hosts in the external Subnet are still reached directly."""
     family = traffic.family
-    on_vlan = any(not subnet.routed_by_vpc for subnet in target_subnets(translation, view))  # a policy leads to that VLAN's gateway
     if isinstance(translation.rule, OvnSnatRule):
         if on_vlan and translation.target.subnet:
             return Way(traffic, Priorities(BLOCK.to_gateway, 0))

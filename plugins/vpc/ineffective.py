@@ -13,7 +13,7 @@ from ovnloom.plugins.vpc.model import NetworkSet, Vpc, destination
 from ovnloom.sdk import SUBNETS, ClusterConfig, Subnet, View, Wrong, net, shown
 from ovnloom.sdk.names import TRANSIT_ADDRESSES
 
-ABOVE_EGRESS, ABOVE_ALL = 29900, 32000  # priorities above the policies that plugins have for egress, and above all of theirs
+ABOVE_EGRESS, ABOVE_ALL = 29900, 31900  # priorities above the policies that plugins have for egress, and above all of theirs
 
 
 def ineffective_fields(vpc: Vpc, cluster: ClusterConfig, view: View) -> Iterator[str]:
