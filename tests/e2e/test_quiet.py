@@ -6,6 +6,7 @@ server logs each request while asked to; those of the controller carry the condi
 
 from __future__ import annotations
 
+import json
 import re
 from collections.abc import Iterator
 from dataclasses import dataclass
@@ -57,7 +58,7 @@ def counted(cluster: Cluster) -> Iterator[None]:
     cluster.delete("service", WEBHOOK, namespace=SYSTEM)
     yield
     again = {key: service["metadata"][key] for key in ("name", "namespace", "labels", "annotations") if key in service["metadata"]}
-    cluster.create({**service, "metadata": again})
+    cluster.kubectl("create", "-f", "-", stdin=json.dumps({**service, "metadata": again}))  # cluster.create is undone after a failure
     control(cluster, "vlog/set", "jsonrpc:console:info")
     cluster.delete("flowschema", WRITES, LEASES)
 
@@ -114,10 +115,19 @@ def test_a_pod_costs_two_writes_and_its_end_one(cluster: Cluster, namespace: str
 
 
 def test_a_restart_with_nothing_changed_sends_nothing(cluster: Cluster, counted: None) -> None:
+    def restart() -> None:
+        replace_pods(cluster, CONTROLLER)
+        holder = f"--for=jsonpath={{.spec.holderIdentity}}={leader(cluster)}"
+        cluster.kubectl("-n", SYSTEM, "wait", holder, f"lease/{CONTROLLER}", "--timeout=180s")
+
+    def has_tombstones() -> bool:
+        return "/tombstones" in cluster.northbound("--columns=external_ids", "list", "Address_Set")
+
+    if has_tombstones():  # of the NAT rules of other tests; a restart deletes them
+        restart()
+        cluster.eventually(lambda: not has_tombstones(), "the end of the tombstones")
     before, size = settled(cluster), database_bytes(cluster)
-    replace_pods(cluster, CONTROLLER)
-    holder = f"--for=jsonpath={{.spec.holderIdentity}}={leader(cluster)}"
-    cluster.kubectl("-n", SYSTEM, "wait", holder, f"lease/{CONTROLLER}", "--timeout=180s")
+    restart()
     after = settled(cluster)
     assert after.leases > before.leases
     assert (after.since(before).api_writes, after.since(before).transactions) == (0, 0)
