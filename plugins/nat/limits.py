@@ -53,7 +53,7 @@ def _limits(translation: Translation, view: View, cluster: ClusterConfig) -> Ite
     if (isinstance(rule, RouterLBRule) or target.switch_rules) and translation.vpc == cluster.router:
         yield "nodes get no reply at this address; a Service of the type LoadBalancer serves them, too"
     if isinstance(rule, OvnFip):
-        yield from _lost_datagrams(rule, translation, view, cluster)
+        yield from _limits_of_datapath(rule, translation, view, cluster)
     if not isinstance(rule, OvnSnatRule):
         whole = isinstance(rule, OvnFip) and not target.switch_rules
         udp = whole or any(protocol == "udp" for protocol, _, _ in forwarded_ports(translation, view).sockets)
@@ -91,7 +91,7 @@ def _shared_ports(translation: Translation, view: View, cluster: ClusterConfig) 
         yield f"replies from port {winner.port} leave through Subnet {winner.subnet}, because of {winner.by}; forward to another port there"
 
 
-def _lost_datagrams(rule: OvnFip, translation: Translation, view: View, cluster: ClusterConfig) -> Iterator[str]:
+def _limits_of_datapath(rule: OvnFip, translation: Translation, view: View, cluster: ClusterConfig) -> Iterator[str]:
     """What does not reach the Pod, mostly UDP datagrams above the MTU."""
     subnet, node = translation.target.subnet, _node_of(translation, view)
     if node is None:
@@ -101,7 +101,7 @@ def _lost_datagrams(rule: OvnFip, translation: Translation, view: View, cluster:
     # To change an address without connection tracking, that datapath updates a checksum in every fragment, where most have data.
     if userspace and ipv4 and placement_of(rule, translation, view, cluster).mac:
         yield "on the userspace datapath, IPv4 fragments do not pass a distributed rule; for UDP above the MTU, set spec.type: centralized"
-    # It also mistakes the request that comes back for the one that left, because both are tracked at one port in a row.
+    # It also commits no connection for a request that comes straight back to its port, and so drops the reply.
     if userspace and translation.vpc != cluster.router and placement_of(rule, translation, view, cluster).mac:
         yield "on the userspace datapath, the Pod may not reach itself at a distributed rule; set spec.type: centralized"
     if userspace and translation.vpc != cluster.router and view.interconnected_blocks(translation.vpc):  # too many recirculations

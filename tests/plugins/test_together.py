@@ -46,6 +46,12 @@ def test_a_trace_reaches_a_distributed_ovnfip_of_the_same_vpc(cluster: FakeClust
     assert trace.packet.eth_dst == cluster.rows("Logical_Router_Port")["blue-blue-1"]["mac"]
 
 
+def test_an_isolated_pod_of_a_custom_vpc_reaches_itself(cluster: FakeCluster) -> None:
+    identity = {"apiVersion": "networking.k8s.io/v1", "kind": "NetworkPolicy", "metadata": {"name": "deny", "namespace": "shop"}}
+    cluster.apply(dnat(), {**identity, "spec": {"podSelector": {}}})
+    assert [traced(cluster, f"shop/{client}", f"{E1}:80").desired.verdict.passes for client in "ab"] == [True, False]
+
+
 def test_the_holder_of_a_vip_is_named(cluster: FakeCluster) -> None:
     cluster.apply(manifest("Vip", "v", subnet="blue-1"), dnat(ipType="vip", ipName="v"))
     assert "the Pod that holds the Vip" in note(cluster, "d")
