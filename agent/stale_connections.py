@@ -6,6 +6,9 @@ switch has revalidated its cached flows, the next packet makes the same connecti
 
 The flows of the bridge tell of a change, and only on the nodes that can have such connections. Each stateful source NAT has a flow for
 untracked packets, as hardly anything else does, and each backend has one that detects hairpins.
+
+ovn-controller also gives the number of a VIP's former OpenFlow group to the next VIP that changes. Until the switch has revalidated, new
+connections to the first VIP then get a backend of the second, even one of the other family.
 """
 
 from __future__ import annotations
@@ -16,7 +19,7 @@ import socket
 import struct
 from collections import Counter
 from collections.abc import Iterator
-from itertools import product
+from itertools import islice, product
 from typing import NamedTuple
 
 from ovnloom.agent import flow_monitor
@@ -31,14 +34,17 @@ _NICIRA, _CT_FLUSH = 0x2320, 32
 _ORIGINAL, _REPLY, _MARK, _MARK_MASK = 0, 1, 3, 4  # properties of that message
 _SOURCE, _DESTINATION, _SOURCE_PORT, _DESTINATION_PORT = range(4)  # of its tuples
 _BALANCED = 2  # in ct_mark: OVN's bit for connections of load balancers
-_TRACKED = 0x20  # in ct_state
+_NEW, _TRACKED = 0x01, 0x20  # in ct_state
 _REGISTERS = range(16)  # fields of the class 1
+_ETHERTYPES = (0x0800, 0x86DD)
+_GROUP = struct.pack("!HH", 22, 8)  # the action group, before its number
 _PATTERNS = (
     Pattern({"ct_state": Bits(0, _TRACKED)}),
     *(
         Pattern({"eth_type": ethertype, "ip_proto": socket.IPPROTO_UDP, "ct_mark": Bits(_BALANCED, _BALANCED)}, instructions=False)
-        for ethertype in (0x0800, 0x86DD)
+        for ethertype in _ETHERTYPES
     ),
+    *(Pattern({"eth_type": ethertype, "ip_proto": socket.IPPROTO_UDP, "ct_state": Bits(_NEW, _NEW)}) for ethertype in _ETHERTYPES),
 )
 _SOURCE_NAT = re.compile(rb"\0\0\x23\x20\0\x24\0\0\0\x01\0(?:[\x01\x03](.{4})|[\x04\x0c](.{16}))", re.DOTALL)  # the action nat(src=…)
 
@@ -63,8 +69,40 @@ class Backend(NamedTuple):
         """Where connections lead that began before the VIP had a backend."""
         return self._replace(address=self.vip, port=self.vip_port)
 
+    def behind(self, vip: Backend) -> Backend:
+        """As the backend of another *vip*. The userspace datapath cuts or pads an address of the other family."""
+        return vip._replace(address=self.address.ljust(16, b"\0")[: len(vip.vip)], port=self.port)
+
 
 Target = Translation | Backend
+
+
+class _Groups:
+    """Which group balances each VIP. A VIP is named by its ``unbalanced`` backend."""
+
+    def __init__(self) -> None:
+        self._by_flow: dict[bytes, bytes] = {}
+        self._released: dict[bytes, set[Backend]] = {}  # by group, the VIPs whose cached flows may still lead to it
+        self._taken: set[tuple[bytes, Backend]] = set()
+
+    def update(self, update: Update) -> None:
+        before = self._by_flow.pop(update.flow, b"")
+        now = update.instructions[-4:] if update.event != REMOVED and update.instructions[-8:-4] == _GROUP else b""
+        if now:
+            self._by_flow[update.flow] = now
+        if before == now or not (port := update.exact("udp_dst")) or not (address := update.exact("ipv4_dst", "ipv6_dst")):
+            return
+        vip = Backend(address, port, address, port)
+        if before and vip not in (vips := self._released.setdefault(before, set())):
+            vips.add(vip)
+            asyncio.get_running_loop().call_later(_REVALIDATED[-1], vips.discard, vip)
+        if now:
+            self._taken.add((now, vip))
+
+    def reused(self) -> Iterator[tuple[Backend, Backend]]:
+        """Since the last call: each VIP that has just left a group, with the VIP that has that group now."""
+        taken, self._taken = self._taken, set()
+        return ((former, vip) for group, vip in taken for former in self._released.get(group, ()) if former != vip)
 
 
 class _Targets:
@@ -74,23 +112,26 @@ class _Targets:
         self._send = send
         self._by_flow: dict[bytes, Target] = {}
         self._flows: Counter[Target] = Counter()  # of each target
-        self._users: Counter[Target] = Counter()  # of each VIP and external address
+        self._users: dict[Target, set[Target]] = {}  # of each VIP and external address
+        self._groups = _Groups()
         self._candidates: set[Target] = set()
 
     def update(self, update: Update) -> None:
+        self._groups.update(update)
         if before := self._by_flow.pop(update.flow, None):
             self._count(before, -1)
             self._candidates.add(before)
         if update.event != REMOVED and (target := _target(update)):
-            if update.event == ADDED and isinstance(target, Backend) and not self._users[target.unbalanced]:
+            if update.event == ADDED and isinstance(target, Backend) and target.unbalanced not in self._users:
                 self._candidates.add(target.unbalanced)
             self._by_flow[update.flow] = target
             self._count(target, 1)
 
     def settled(self) -> None:
         stale, self._candidates = [target for target in self._candidates if self._is_stale(target)], set()
-        for kind in (Translation, Backend):
-            some = [target for target in stale if isinstance(target, kind)]
+        foreign = ((former, backend) for former, vip in self._groups.reused() for backend in self._users.get(vip, ()))
+        strays: list[Target] = [backend.behind(former) for former, backend in islice(foreign, MOST_AT_ONCE) if isinstance(backend, Backend)]
+        for some in (strays, *([target for target in stale if isinstance(target, kind)] for kind in (Translation, Backend))):
             for target, delay in product(some, _REVALIDATED) if len(some) <= MOST_AT_ONCE else ():
                 asyncio.get_running_loop().call_later(delay, self._delete, target)
 
@@ -101,14 +142,17 @@ class _Targets:
     def _is_stale(self, target: Target) -> bool:
         """The connections of a block cannot be told from others with the same external address."""
         is_block = isinstance(target, Translation) and not target.internal
-        return not (self._users if is_block else self._flows)[target]
+        return target not in (self._users if is_block else self._flows)
 
     def _count(self, target: Target, step: int) -> None:
         shared = target.unbalanced if isinstance(target, Backend) else target._replace(internal=b"")
-        for counter, key in ((self._flows, target), (self._users, shared)):
-            counter[key] += step
-            if not counter[key]:
-                del counter[key]
+        self._flows[target] += step
+        self._users.setdefault(shared, set()).add(target)
+        if not self._flows[target]:
+            del self._flows[target]
+            self._users[shared].remove(target)
+            if not self._users[shared]:
+                del self._users[shared]
 
 
 async def run(switch: Switch) -> None:

@@ -296,6 +296,34 @@ async def test_a_udp_flow_that_began_before_its_rule_reaches_the_target(site: Si
     assert [await answer_to(flow, 20) for flow in flows] == seen("dns", ("10.66.0.5", "fd00:66::5"))
 
 
+async def test_a_udp_flow_does_not_stay_with_the_backend_of_another_vip(site: Site, monkeypatch: pytest.MonkeyPatch) -> None:
+    """OVN reuses the number of a group while a busy switch still has cached flows that lead to it."""
+
+    def balanced(name: str, vip: int, backend: int) -> dict[str, Any]:
+        ports = [{"protocol": "UDP", "port": PORT, "targetPort": PORT}]
+        return manifest("SwitchLBRule", name, vip=f"10.99.0.{vip}", endpoints=[f"10.66.0.{backend}"], ports=ports)
+
+    live = site.live
+    appctl = partial(live.bed.node.run, "ovs-appctl", "-t", f"{live.bed.node.home}/vswitchd.ctl")
+    monkeypatch.setattr(stale_connections, "_REVALIDATED", (1.0, 4.0, 15.0))
+    await live.apply(manifest("Vpc", "blue"), manifest("Subnet", "inside", vpc="blue", cidrBlock="10.66.0.0/24,fd00:66::/64"))
+    await site.start("inside", 66, client=5, old=6, new=7, stranger=8)
+    await live.apply(balanced("first", 100, 6))
+    assert await site.ask("client", ("10.99.0.100",)) == ["old 10.66.0.5"]
+    appctl("revalidator/pause")
+    try:
+        await live.apply(balanced("first", 100, 7))
+        await live.apply(balanced("second", 101, 8))
+        flows = [await site.flow("client", "10.99.0.100") for _ in range(8)]
+        assert "stranger 10.66.0.5" in [await answer_to(flow) for flow in flows]
+    finally:
+        appctl("revalidator/resume")
+    async with asyncio.timeout(40):
+        while flows:
+            flows = [flow for flow in flows if await answer_to(flow) != "new 10.66.0.5"]
+            await asyncio.sleep(0.2)
+
+
 async def test_pods_of_the_default_vpc_answer_hosts_nodes_and_pods(site: Site) -> None:
     live, fip, port = site.live, outside("external", 150), outside("public", 152)
     await live.apply(
