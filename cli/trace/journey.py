@@ -364,7 +364,12 @@ class _Traveller:
         question, resolver, dst = self._question, self._resolver, flow.dst
         holder = question.target.port if dst in question.target.addresses else next(iter(self._network.holders(dst)), None)
         from_host = not self._course.legs and question.source.port is None
-        if holder and (vpc := resolver.vpc_apart_from_nodes(holder)):
+        vpc = resolver.vpc_apart_from_nodes(holder) if holder else ""
+        if vpc and from_host and (entry := resolver.routed_entry(vpc, flow.src)):
+            wire, next_hop = entry
+            self._needs_route(dst, f"{next_hop}, the router of Vpc {vpc}")
+            self._into_ovn(wire, flow, gateway=next_hop)
+        elif vpc:
             self._end(Verdict.NO_ROUTE, f"{dst} is an inner address. No gateway routes to it in Vpc {vpc}; ask an external address, if any")
         elif holder and from_host and (node := resolver.node_of(holder)):
             self._journey.notes.append(f"{flow.src} is no address of the cluster: it comes in by the node of its target")

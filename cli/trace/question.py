@@ -181,6 +181,15 @@ class Resolver:
         node, vpc = self.network.ports.get(self.port_of_node(self.node_of(port))), self._vpc_of(port)
         return vpc if node and self._vpc_of(node) != vpc else ""
 
+    def routed_entry(self, vpc: str, host: Address) -> tuple[Port, Address] | None:
+        """The localnet port and the next hop by which a route of the physical network would take *host* into *vpc*."""
+        router = self.network.routers[vpc]
+        default_hops = [route.next_hop for route in router.routes if route.next_hop and route.block.contains(host)]
+        ports = [(switch.wire, router.ports.get(port.peer)) for _, switch in self._vlans for port in switch.to_routers]
+        entries = [(wire, own, block) for wire, port in ports if wire and port for own, block in port.networks]
+        entries.sort(key=lambda entry: (not entry[2].contains(host), not any(map(entry[2].contains, default_hops))))
+        return next(((wire, own) for wire, own, _ in entries if own.version == host.version), None)
+
     def remote_port(self, question: Question) -> Port | None:
         """The port of another cluster to which the target would send its reply, if any."""
         if question.target.port is None or not self._has_remote_ports:

@@ -147,13 +147,19 @@ def test_request_and_reply_arrive(world: FakeCluster, question: str, reaches: st
         (f"{FAR} 10.5.204.14:80", "nobody has the address", "idle"),
         (f"{FAR} 10.5.204.13:80", "nobody has the address", "only what hosts outside see"),
         ("default/web default/plain", "dropped", "node n1 drops it"),
-        (f"{FAR} default/plain", "no route", "No gateway routes to it in Vpc red"),
+        (f"{FAR} default/left", "no route", "No gateway routes to it in Vpc left"),
         ("default/till default/web", "no route", "not expected to have a route to 10.16.0.10"),
     ],
 )
 def test_a_request_that_does_not_arrive(world: FakeCluster, question: str, verdict: str, reason: str) -> None:
     said = answer(world, question)
     assert said["verdict"] == verdict and reason in said["reason"] and said["seenSource"] is None, said
+
+
+def test_a_host_is_routed_to_the_external_port_of_a_custom_vpc(world: FakeCluster) -> None:
+    said = answer(world, f"{FAR} default/plain:8080")
+    assert (said["verdict"], said["seenSource"], said["needsRoute"]) == ("allowed", FAR, "10.80.0.13"), said
+    assert answer(world, f"{FAR} default/first:53 udp")["verdict"] == "reply from another address"
 
 
 def test_an_egress_gateway_translates_and_translates_back(world: FakeCluster) -> None:
