@@ -77,7 +77,7 @@ class EgressGatewayAgent(Plugin):
         for family in families:
             yield from (Sysctl(f"net/ipv{family.version}/{name}", str(value)) for name, value in SYSCTLS[family.version].items())
             yield PodRoute(EVERYWHERE[family.version], (NextHop(EXTERNAL, family.outside.gateway),))
-            yield from _evpn_routes(family, forwarding) if forwarding.evpn else _routes(family)
+            yield from _evpn_routes(family, forwarding) if forwarding.evpn else _routes(family, forwarding)
         answers = [rule for family in families for rule in _answer_bfd(family, check_external_link=not forwarding.evpn)]
         marking = f'iifname "{INTERNAL}" meta mark set {FROM_VPC}'
         yield NftChain("prerouting", (*answers, marking), "type filter hook prerouting priority raw")
@@ -98,7 +98,7 @@ def _side(interface: InterfaceAddresses, version: int) -> Side | None:
     return Side(address.partition("/")[0], str(net.network(address)), gateway) if address and gateway else None
 
 
-def _routes(family: Family) -> Iterator[PodNetworkState]:
+def _routes(family: Family, forwarding: Forwarding) -> Iterator[PodNetworkState]:
     """What comes from outside goes to the Vpc, whatever its address, and everything else goes outside."""
     version, inside = family.version, family.inside
     if version == 4:
@@ -106,6 +106,9 @@ def _routes(family: Family) -> Iterator[PodNetworkState]:
     yield PodRoute(MONITOR_BLOCKS[version], (NextHop(INTERNAL),))
     yield PodRoute(inside.block, (NextHop(INTERNAL),), TO_VPC)
     yield PodRoute(EVERYWHERE[version], (NextHop(INTERNAL, inside.gateway),), TO_VPC)
+    for block, mtu in forwarding.mtus:  # the router's ICMP errors would quote an inner address, which the sender does not know
+        if net.network(block).version == version and block != inside.block:
+            yield PodRoute(block, (NextHop(INTERNAL, inside.gateway),), TO_VPC, mtu=mtu)
     yield PodRoutingRule(version, 1002, TO_VPC, incoming=EXTERNAL)
     yield PodRoutingRule(version, 1003, TO_VPC, incoming="lo", mark=FROM_VPC)
 

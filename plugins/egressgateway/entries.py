@@ -11,9 +11,13 @@ MONITOR_BLOCKS = {4: "240.0.0.0/4", 6: "100::/64"}  # blocks that nobody uses (R
 
 
 class Forwarding(Fields):
-    """*routed*: the sources that keep their addresses; all others get the replica's. *ingress* and *egress* are bit/s; 0: no limit."""
+    """*routed*: the sources that keep their addresses; all others get the replica's. *ingress* and *egress* are bit/s; 0: no limit.
+
+    *mtus*: the blocks of the Vpc whose Subnet has an ``mtu``.
+    """
 
     routed: tuple[str, ...] = ()
     ingress: int = 0
     egress: int = 0
     evpn: bool = False
+    mtus: tuple[tuple[str, int], ...] = ()

@@ -131,7 +131,9 @@ class EgressGatewayPlugin(Plugin):
     def _pod_configs(self, setup: Setup, view: View) -> Iterator[Contribution]:
         rates = setup.spec.bandwidth
         routed = tuple(map(str, setup.routed))
-        entries = {ENTRY: Forwarding(routed, bits_per_second(rates.ingress), bits_per_second(rates.egress), bool(setup.frr.vni))}
+        subnets = (subnet for subnet in view.select(SUBNETS, "vpc", setup.vpc) if subnet.on_router and subnet.spec.mtu > 0)
+        mtus = tuple(sorted((str(block), subnet.spec.mtu) for subnet in subnets for block in subnet.applied_blocks))
+        entries = {ENTRY: Forwarding(routed, bits_per_second(rates.ingress), bits_per_second(rates.egress), bool(setup.frr.vni), mtus)}
         namespace, subnet = setup.gateway.metadata.namespace, setup.external.metadata.name
 
         def with_nic(pod: Pod, nic: str) -> Contribution:

@@ -107,10 +107,20 @@ def requests(site: Site, server: Server, way: WayIn | None, peer: Peer, client: 
             every.pop()  # the manual's one limit that no object names: that datapath does not hairpin fragments
         if whole_address and policy != Policy.ITSELF:  # a NetworkPolicy cannot name ICMP
             every.append(Request(client, address, 0, "icmp"))
+        if peer == Peer.TRANSLATED_POD and way in BY_NAT_GATEWAY and site.userspace and warns_of_large_replies(site, server):
+            every = [request for request in every if request.size != LARGE[Mtu.USUAL]]
         for request in every:
             limit = userspace_limit(site, server, way, peer, request) if site.userspace else ""
             if not (limit and limit in site.warnings(server)):
                 yield request
+
+
+def warns_of_large_replies(site: Site, server: Server) -> bool:
+    """The reply to a translated client goes to an external address of the client's Vpc, where the smallest MTU applies."""
+    vpc = translated_client(site, server).vpc
+    return any(
+        "UDP packets above" in site.warnings(other) for other in site.servers if other.vpc is vpc and other.target.mtu == Mtu.SMALLER
+    )
 
 
 def userspace_limit(site: Site, server: Server, way: WayIn | None, peer: Peer, request: Request) -> str:

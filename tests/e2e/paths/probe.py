@@ -23,7 +23,6 @@ from pathlib import Path
 
 TOKEN = 16  # bytes
 ATTEMPTS, TIMEOUT = 3, 2.0  # the first packets may be spent on ARP and on learning the path's MTU
-AT_ONCE = 60
 INTERVAL = 0.2  # of flows
 CLONE_NEWNET, SIOCGIFHWADDR, ETH_P_ALL = 0x40000000, 0x8927, 3
 LIBC = ctypes.CDLL(None, use_errno=True)
@@ -138,7 +137,7 @@ class Probe:
         with suppress(OSError):
             request, peer = sock.recvfrom(65536)
             self.record(name, request[:TOKEN], peer[0])
-            sock.sendto(request[:TOKEN], peer)
+            sock.sendto(request[TOKEN:] + request[:TOKEN], peer)  # as large as the request
 
     def on_icmp(self, name: str, sock: socket.socket) -> None:
         with suppress(OSError):
@@ -146,9 +145,9 @@ class Probe:
             if icmp_type(packet, peer[0]) in (8, 128):
                 self.record(name, packet[-TOKEN:], peer[0])
 
-    async def ask(self, requests: list[tuple[str, str, str, str, int, str, int]]) -> dict[str, str]:
+    async def ask(self, requests: list[tuple[str, str, str, str, int, str, int]], at_once: int) -> dict[str, str]:
         """By token, why a request got no reply from the address that it asked; empty if it got one."""
-        limit = asyncio.Semaphore(AT_ONCE)
+        limit = asyncio.Semaphore(at_once)
 
         async def one(token: str, space: str, source: str, address: str, port: int, protocol: str, size: int) -> tuple[str, str]:
             async with limit:

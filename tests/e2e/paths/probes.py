@@ -56,6 +56,7 @@ class Probes:
         self._processes = {
             machine: subprocess.Popen(argv, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True) for machine, argv in commands.items()
         }
+        self._at_once = 4 if cluster.plan.machines else 60  # requests of each probe; emulated guests lose more than a few
         self._tokens = (f"{number:016}" for number in count())
 
     def close(self) -> None:
@@ -73,7 +74,7 @@ class Probes:
     def ask(self, requests: Sequence[Request]) -> list[Outcome]:
         tokens = [next(self._tokens) for _ in requests]
         work = ((request.client, (*request.words(token), request.size)) for request, token in zip(requests, tokens, strict=True))
-        failures = {token: failure for answer in self._spread("ask", work) for token, failure in answer.items()}
+        failures = {token: failure for answer in self._spread("ask", work, self._at_once) for token, failure in answer.items()}
         seen = self.collect()
         return [Outcome(failures[token], seen.get(token, {})) for token in tokens]
 
@@ -104,12 +105,12 @@ class Probes:
     def heard(self) -> set[str]:
         return set(self._call(DATA_CENTRE, "heard"))
 
-    def _spread(self, method: str, work: Iterable[tuple[End, object]]) -> list[Any]:
+    def _spread(self, method: str, work: Iterable[tuple[End, object]], *more: object) -> list[Any]:
         shares: dict[str, list[object]] = {machine: [] for machine in self._processes}
         for end, words in work:
             shares[end.machine].append(words)
         with ThreadPoolExecutor(len(shares)) as pool:
-            return list(pool.map(lambda machine: self._call(machine, method, shares[machine]), shares))
+            return list(pool.map(lambda machine: self._call(machine, method, shares[machine], *more), shares))
 
     def _call(self, machine: str, *words: object) -> Any:
         process = self._processes[machine]
