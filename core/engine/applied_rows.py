@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING, Any
 from ovnloom.core.desired.desired_row import Contributor
 from ovnloom.core.desired.values import Row, RowKey, Value
 from ovnloom.core.ovn.schema import OWNER_TAG, TABLES
-from ovnloom.core.reading.readers import ROWS, ReaderIndex
+from ovnloom.core.reading.readers import ROWS
 
 if TYPE_CHECKING:
     from ovnloom.core.desired.store import Changes, Store
@@ -24,7 +24,7 @@ if TYPE_CHECKING:
 
 
 class AppliedRows:
-    """*find* returns the object of a key. *mark_readers* and *status_due* are told who has read rows that changed.
+    """*find* returns the object of a key. *mark_readers* is told whose rows have changed.
 
     It costs nothing until a plugin asks.
     """
@@ -36,11 +36,9 @@ class AppliedRows:
         find: Callable[[Key], Object | None],
         replica: Callable[[], Replica | None],
         mark_readers: Callable[[ReadKey], None],
-        status_due: Callable[[Key], None],
     ) -> None:
         self._store, self._incomplete, self._find, self._replica = store, incomplete, find, replica
-        self._mark_readers, self._status_due = mark_readers, status_due
-        self._status_readers = ReaderIndex()
+        self._mark_readers = mark_readers
         self._in_full_pass = self._asked = False
         self._earlier: dict[str, list[Owned]] | None = None  # by the uid of their object; looked up at the first question
         self._read_earlier: dict[str, Key] = {}  # the objects among these that somebody asked about
@@ -82,25 +80,13 @@ class AppliedRows:
                 by_uid[row.owner_tag.partition("/")[2]].append(row)
         return dict(by_uid)
 
-    # who has to hear of a change
-
-    def status_has_read(self, reader: Key, read_keys: Iterable[ReadKey]) -> None:
-        """The hook ``status`` of *reader* has read that, and nothing else any more."""
-        if self._asked:
-            self._status_readers.record(reader, [read_key for read_key in read_keys if read_key[0] == ROWS])
-
     def contributions_changed(self, key: Key, changes: Changes) -> None:
         """A row that *key* gives up may pass to another object that has waited for it."""
         if not self._asked:
             return
         rows = [diff_target.row for diff_target in changes.diff_targets if not diff_target.column]
         for changed in {key, *filter(None, map(self._store.contributing_object, rows))} if rows else ():
-            self._changed(changed)
-
-    def _changed(self, key: Key) -> None:
-        self._mark_readers((ROWS, *key))
-        for reader in self._status_readers.of((ROWS, *key)):
-            self._status_due(reader)
+            self._mark_readers((ROWS, *changed))
 
     # rows of an earlier process
 
@@ -123,7 +109,7 @@ class AppliedRows:
             if left := [row for row in before if row.owner_tag != tag]:
                 self._earlier[uid] = left
             if len(left) < len(before) and (key := self._read_earlier.pop(uid, None)):
-                self._changed(key)
+                self._mark_readers((ROWS, *key))
 
 
 def _as_contribution(row: ReplicaRow, replica: Replica) -> Row:

@@ -27,7 +27,7 @@ from ovnloom.core.kube.kinds import NAMESPACES
 from ovnloom.core.kube.resource import Key, Kind, Object
 from ovnloom.core.ovn.committer import UnitResult
 from ovnloom.core.ovn.schema import BFD_TABLE
-from ovnloom.core.view import changed_reads
+from ovnloom.core.reading.readers import ROW_UUID, changed_reads
 
 if TYPE_CHECKING:
     from ovnloom.core.ipam.allocator import Ipam
@@ -73,7 +73,6 @@ class Engine:
         # An object that appears while we create it is ours. If it is not, our write fails, and it is compared then.
         if old or not self.publisher.has_write_in_flight(key):
             self.publisher.compare_later(key)
-        self._statuses.changed(key, new)
         self.rendering.retries.forget(key)
         self.pending_rows.retries.forget(key)
         if kind.render_if is None or any(kind.render_if(obj) for obj in (old, new) if obj):
@@ -96,7 +95,7 @@ class Engine:
     def row_changed(self, row: RowKey) -> None:
         """A row of the northbound database was changed, but not by us. It is compared if we contribute to it."""
         self.pending_rows.row_changed(row)
-        self._statuses.row_changed(row)
+        self.marks.mark_statuses((ROW_UUID, *row))
         if row.table == ROUTER_PORT_TABLE:
             self.rendering.addresses.router_port_changed(row)
             self.rendering.marks.mark_readers(("host", row.key))

@@ -17,18 +17,25 @@ if TYPE_CHECKING:
 
 
 class Marks:
-    """*find* returns the object of a key."""
+    """*find* returns the object of a key. *status_due* is called for an object whose ``status`` has read what changed."""
 
-    def __init__(self, caches: Mapping[str, Cache[Object]], order: Sequence[Kind[Object]], find: Callable[[Key], Object | None]) -> None:
+    def __init__(
+        self,
+        caches: Mapping[str, Cache[Object]],
+        order: Sequence[Kind[Object]],
+        find: Callable[[Key], Object | None],
+        status_due: Callable[[Key], None],
+    ) -> None:
         self.queue = WorkQueue(order, find)
-        self.readers = ReaderIndex()
-        self._caches = caches
+        self.readers, self.status_readers = ReaderIndex(), ReaderIndex()
+        self._caches, self._status_due = caches, status_due
         self._kinds_with_pools = [resource for resource, cache in caches.items() if cache.kind.defines_pools]
         self._waiting_for_list: dict[str, dict[Key, None]] = defaultdict(dict)  # by the kind whose cache is too old
         self._to_list: set[str] = set()
 
     def mark_readers(self, read_key: ReadKey) -> None:
         """What *read_key* stands for has changed."""
+        self.mark_statuses(read_key)
         for reader in self.readers.of(read_key):
             # Who read the parts of a port group, or the entries of a map column, returns rules that a pod which was just rendered needs.
             # So they must be in the same batch.
@@ -38,6 +45,10 @@ class Marks:
                 self.queue.add_after_subnets(reader)
             else:
                 self.queue.add(reader)
+
+    def mark_statuses(self, read_key: ReadKey) -> None:
+        for reader in self.status_readers.of(read_key):
+            self._status_due(reader)
 
     def wait_for_list(self, key: Key, resource: str) -> None:
         """*key* is marked when the objects of *resource* have been listed again, because its cache is older than *key*."""

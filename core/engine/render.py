@@ -64,7 +64,7 @@ class Rendering:
         self.plugins, self.caches, self.ipam = plugins, caches, ipam
         self._store, self._publisher, self._changed = store, publisher, changed
         self._invalid_reasons = {kind.resource: kind.invalid_reason for kind in order}
-        self.marks = Marks(caches, order, self.object)
+        self.marks = Marks(caches, order, self.object, publisher.status_due)
         self.queue = self.marks.queue
         self.report = Report()
         self.tombstones = Tombstones(self._contribute)
@@ -101,9 +101,7 @@ class Rendering:
         )
         self.conflicts = Conflicts(store, self.queue.__contains__, self.sets.holder, self.addresses.subnets.preferred, publisher.status_due)
         self.retries, self.incomplete = Retries(), IncompleteObjects()
-        self.applied_rows = AppliedRows(
-            store, self.incomplete, self.object, lambda: self.addresses.replica, self.marks.mark_readers, publisher.status_due
-        )
+        self.applied_rows = AppliedRows(store, self.incomplete, self.object, lambda: self.addresses.replica, self.marks.mark_readers)
         self.in_full_pass = False  # a full pass is under way
         self._without_own_addresses: dict[Key, None] = {}  # Vpcs and Subnets that request addresses, until those of all Subnets are known
         self.rendered_late: list[str] = []  # owner tags of objects that were rendered only after the full pass
@@ -393,7 +391,7 @@ class Rendering:
         """*key* was deleted: removes all that was contributed for it."""
         self.addresses.forget_invalid_subnet(key)
         self.marks.readers.forget(key)
-        self.applied_rows.status_has_read(key, ())
+        self.marks.status_readers.forget(key)
         self.errors.pop(key, None)
         self.warnings.pop(key, None)
         self._applied_in_part.discard(key)

@@ -8,11 +8,9 @@ import structlog
 
 from ovnloom.core import status
 from ovnloom.core.desired.publish import Write
-from ovnloom.core.desired.values import AddressPool, RowKey, SubnetAddresses
+from ovnloom.core.desired.values import AddressPool, SubnetAddresses
 from ovnloom.core.engine.conflicts import ROW_CONFLICT
 from ovnloom.core.engine.failures import NotAsked
-from ovnloom.core.pod_config import POD_CONFIGS
-from ovnloom.core.reading.readers import ROW_UUID, ReaderIndex, ReadKey
 
 if TYPE_CHECKING:
     from ovnloom.core.desired.publish import Publisher
@@ -27,22 +25,6 @@ log = structlog.get_logger()
 class Statuses:
     def __init__(self, store: Store, publisher: Publisher, rendering: Rendering, pending_rows: PendingRows) -> None:
         self._store, self._publisher, self._rendering, self._pending_rows = store, publisher, rendering, pending_rows
-        self._readers = ReaderIndex()  # statuses that read PodConfigs or UUIDs of rows, which change without a new rendering
-
-    def changed(self, key: Key, new: Object | None) -> None:
-        """An object changed or went. If it is a PodConfig, which has a node's report, each status that was computed from it is due."""
-        if new is None:
-            self._readers.forget(key)
-        if key.resource == POD_CONFIGS.resource:
-            self._due_for_readers(("object", *key))
-
-    def row_changed(self, row: RowKey) -> None:
-        """Another program changed *row*. Each status that asked for its UUID is due."""
-        self._due_for_readers((ROW_UUID, row.table, row.key))
-
-    def _due_for_readers(self, read_key: ReadKey) -> None:
-        for reader in self._readers.of(read_key):
-            self._publisher.status_due(reader)
 
     def to_write(self, timestamp: str, now: float) -> list[Write]:
         """Status that differs from what the API server holds. The arguments are those of ``Engine.statuses``."""
@@ -58,8 +40,7 @@ class Statuses:
                 if outcome.error and not isinstance(outcome.error, NotAsked):
                     log.error("status.failed", plugin=outcome.plugin.name, object=str(key), exc_info=outcome.error)
                 wanted |= outcome.result or {}
-            self._rendering.applied_rows.status_has_read(key, view.reads)
-            self._readers.record(key, [read for read in view.reads if read[0] == ROW_UUID or read[:2] == ("object", POD_CONFIGS.resource)])
+            self._rendering.marks.status_readers.record(key, view.reads)
             self._add_ready(wanted, key, obj)
             if key not in self._rendering.errors and (refusal := self._refusal(key)):
                 status.unready(wanted, *refusal)

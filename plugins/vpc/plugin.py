@@ -8,7 +8,7 @@ from dataclasses import replace
 from ovnloom.plugins.vpc import bfd, default_gateway, explain, external, model, peerings, ports, rows, source_routes
 from ovnloom.plugins.vpc.external import ExternalPort
 from ovnloom.plugins.vpc.fields import FIELDS
-from ovnloom.plugins.vpc.ineffective import ineffective_fields, overruled_drops, unmet_references
+from ovnloom.plugins.vpc.ineffective import ineffective_fields, overruled_drops
 from ovnloom.plugins.vpc.model import CONFIG_MAPS, OVN_EIPS, PROVIDER_NETWORKS, VLANS, VPCS, ConfigMap, Vpc
 from ovnloom.sdk import (
     CONDITIONED_NODES,
@@ -89,7 +89,6 @@ class VpcPlugin(Plugin):
                     return
                 if errors := self._problems(obj):  # it is not validated any more
                     raise Invalid(errors[0], reason=VPCS.invalid_reason)
-            list(unmet_references(obj, subnets, self.cluster, view))  # so that the status is computed again when what this reads changes
             yield Finalizer(key_of(VPCS, obj))
             obj = peerings.without_link_local(obj, view)
             external_ports = external.ports_of(obj, self.cluster, view)

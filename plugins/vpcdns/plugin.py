@@ -52,9 +52,6 @@ class VpcDnsPlugin(Plugin):
     def validate(self, obj: Object, view: View) -> Iterable[str]:
         match obj:
             case VpcDns():
-                # so that the status follows these two, even while it is invalid
-                view.get(DEPLOYMENTS, obj.deployment_name, self.cluster.namespace)
-                view.get(SWITCH_LB_RULES, obj.deployment_name)
                 yield from problems(obj, view, self.cluster)
             case ConfigMap() if obj.metadata.name == shared_settings.CONFIG_MAP_NAME:
                 yield from shared_settings.errors(obj.data)
