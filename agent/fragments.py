@@ -32,6 +32,7 @@ MATCH_PORTS = {
     "lr_out_undnat": 46,
 }
 LS_IN_PRE_ACL, LS_IN_STATEFUL, LS_OUT_PRE_ACL = 12, 29, 47
+ECMP = {"lr_in_ip_routing_ecmp": 24, "lr_in_policy_ecmp": 26}
 _REASSEMBLED = 240  # a table that OVN does not use
 
 _COOKIE = 0x6F766E6C6F6F6D04
@@ -44,6 +45,7 @@ _COMMIT, _DROP, _BLOCK = 1 << 1, 1 << 9, 1 << 10  # in reg0 of a switch: to comm
 _NO_PODS_PORT = {"reg13": Bits(0, 0xFFFF)}  # ports of and to routers have no zone
 _ROUTED = 1 << 0  # OVN's flags.loopback, in reg10
 _SAVED, _SEEN, _FROM_TUNNEL = 1 << 25, 1 << 26, 1 << 27  # unused there; OVN clears the flags on the way to the next switch or router
+_HOP_CHOSEN = (1 << 23, 1 << 24)  # the same, for each stage of ECMP
 _ROUTED_ELSEWHERE = {**_UNTRACKED, "reg10": Bits(_FROM_TUNNEL, _FROM_TUNNEL), **_NO_PODS_PORT}
 
 _IPV4: Match = {"eth_type": 0x0800, "ip_proto": 17, "ip_frag": Bits(1, 1)}
@@ -59,7 +61,7 @@ async def run(switch: Switch) -> None:
 
     def messages() -> bytes:
         first, *others = _marks_of_tunnels()
-        others += [*_lookups(), *_own_zone(), *_hidden_ports()] if switch.userspace else [*_reassembly()]
+        others += [*_lookups(), *_own_zone(), *_hidden_ports(), *_one_next_hop()] if switch.userspace else [*_reassembly()]
         mode = openflow.match_ports_of_fragments() if switch.userspace else b""
         return b"".join([mode, *map(openflow.add, [first._replace(watched=True), *others])])
 
@@ -118,6 +120,13 @@ def _hidden_ports() -> Iterator[Flow]:
         yield from _before(table, unsaved, hide, _PRIORITY - 1, _FIRST_FRAGMENTS)
         yield from _before(table + 1, {"reg10": Bits(_SAVED, _SAVED)}, restore, _PRIORITY, _FIRST_FRAGMENTS)
     yield from _before(LS_OUT_PRE_ACL, {**unsaved, **_NO_PODS_PORT}, save, _PRIORITY + 1, _FIRST_FRAGMENTS)  # routers track in this table
+
+
+def _one_next_hop() -> Iterator[Flow]:
+    """The first IPv6 fragment has another hash than the later ones, so ECMP would split a datagram between two gateways."""
+    first_member = openflow.set_field("reg8", Bits(1 << 16, 0xFFFF << 16))
+    for table, chosen in zip(ECMP.values(), _HOP_CHOSEN, strict=True):
+        yield from _before(table, {"reg10": Bits(_ROUTED, _ROUTED | chosen)}, first_member + _flags(chosen), _PRIORITY + 1, [_IPV6])
 
 
 def _tracking(stage: str, match: Match, actions: bytes = b"") -> Iterator[Flow]:

@@ -34,6 +34,7 @@ FIELDS = {
     "nd_target": (_BASIC, 31, 16),
     "tunnel_id": (_BASIC, 38, 8),
     "reg0": (_NICIRA, 0, 4),
+    "reg8": (_NICIRA, 8, 4),
     "reg10": (_NICIRA, 10, 4),
     "reg13": (_NICIRA, 13, 4),
     "reg14": (_NICIRA, 14, 4),

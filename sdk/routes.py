@@ -6,6 +6,7 @@ from collections.abc import Iterator
 
 import msgspec
 
+from ovnloom.core.config import ClusterConfig
 from ovnloom.core.desired.values import Row, RowKey, Value
 from ovnloom.core.kube.kinds import Subnet, Vpc, VpcSpec
 from ovnloom.core.kube.resource import Fields, Kind
@@ -13,7 +14,16 @@ from ovnloom.core.names import localnet_port
 from ovnloom.core.ovn.reserved import reserve_priority
 from ovnloom.core.view import View
 
-__all__ = ["ROUTED_VPCS", "StaticRoute", "static_routes", "untracked_at_localnet"]
+__all__ = [
+    "ROUTED_VPCS",
+    "PolicyRoute",
+    "RoutedVpcSpec",
+    "StaticRoute",
+    "external_subnets",
+    "static_routes",
+    "untracked_at_localnet",
+    "untranslated_note",
+]
 
 # Low, and in the tier of NetworkPolicies: the source ranges of load balancers and all policies come first.
 _UNTRACKED, _POLICY_TIER = reserve_priority("ACL", 900, "traffic between a physical network and a router"), 2
@@ -28,12 +38,24 @@ class StaticRoute(Fields):
     route_table: str = ""
 
 
+class PolicyRoute(Fields):
+    """An entry of ``spec.policyRoutes``, as its author wrote it: it may be invalid."""
+
+    priority: int = 0
+    match: str = ""
+    action: str = ""
+    next_hop_ip: str = msgspec.field(default="", name="nextHopIP")
+
+
 class RoutedVpcSpec(VpcSpec, rename="camel"):
+    """``spec`` of the objects of ``ROUTED_VPCS``."""
+
     static_routes: list[StaticRoute] = []
+    policy_routes: list[PolicyRoute] = []
 
 
 class RoutedVpc(Vpc):
-    """A Vpc with its static routes."""
+    """A Vpc with its static routes and policies."""
 
     spec: RoutedVpcSpec = msgspec.field(default_factory=RoutedVpcSpec)
 
@@ -45,6 +67,18 @@ def static_routes(vpc: str, view: View) -> list[StaticRoute]:
     """The static routes of the Vpc *vpc*; none if it does not exist."""
     routed = view.get(ROUTED_VPCS, vpc)
     return routed.spec.static_routes if routed else []
+
+
+def external_subnets(vpc: str, view: View, cluster: ClusterConfig) -> list[str]:
+    """The external Subnets in which the router of *vpc* has a port."""
+    routed = view.get(ROUTED_VPCS, vpc)
+    names = sorted({cluster.external_subnet, *routed.spec.extra_external_subnets}) if routed else ()
+    return [name for name in names if (lease := view.lease(view.vpc_ports(vpc, name)[0])) and lease.subnet == name]
+
+
+def untranslated_note(subnet: str) -> str:
+    """For an SNAT rule whose Vpc has a port in the other external Subnet *subnet*."""
+    return f"hosts in Subnet {subnet} are reached directly, and see inner addresses unless there is an OvnSnatRule for that Subnet"
 
 
 def untracked_at_localnet(subnet: Subnet, mac: str, *, port: str = "") -> Iterator[Row]:

@@ -644,7 +644,8 @@ class _Walk:
     def _matching_rule(self, router: Router, fields: Fields, chain: str = "") -> RouterRule | None:
         for rule in router.rules:
             try:
-                if rule.chain == chain and parse(rule.match)(fields, self.network.names):
+                in_every_chain = len(rule.next_hops) > 1  # a fault of OVN 25.03
+                if (rule.chain == chain or in_every_chain) and parse(rule.match)(fields, self.network.names):
                     return self._matching_rule(router, fields, rule.jump) if rule.action == "jump" else rule
             except Unreadable as reason:
                 raise Unreadable(f"{rule.cause.table} {rule.cause.key}: {reason}") from reason

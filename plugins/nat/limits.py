@@ -5,13 +5,24 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from ovnloom.plugins.nat import load_balancer
-from ovnloom.plugins.nat.decision import Translation, with_same_target
+from ovnloom.plugins.nat.decision import Translation, decide, with_same_target
 from ovnloom.plugins.nat.placement import placement_of
 from ovnloom.plugins.nat.policies import target_subnets, ways_of
-from ovnloom.plugins.nat.rules import OVN_DNAT_RULES, OVN_FIPS, OvnDnatRule, OvnFip, OvnSnatRule, RouterLBRule, kind_and_name
+from ovnloom.plugins.nat.routing import routing_of
+from ovnloom.plugins.nat.rules import (
+    OVN_DNAT_RULES,
+    OVN_FIPS,
+    OVN_SNAT_RULES,
+    OvnDnatRule,
+    OvnFip,
+    OvnSnatRule,
+    RouterLBRule,
+    kind_and_name,
+)
 from ovnloom.sdk import NODES, PODS, ClusterConfig, Node, View
 from ovnloom.sdk.forwarded import Forwarded, Rival, lost_in_userspace, rivals, unserved_hosts, unserved_peers, unserved_pods
 from ovnloom.sdk.names import POD_MTU, USERSPACE_DATAPATH
+from ovnloom.sdk.routes import external_subnets, untranslated_note
 
 
 def limits_of(translation: Translation, view: View, cluster: ClusterConfig) -> list[str]:
@@ -44,6 +55,7 @@ def _limits(translation: Translation, view: View, cluster: ClusterConfig) -> Ite
     if isinstance(rule, OvnSnatRule):
         for address, fip in overriding_fips(translation, view, cluster).items():
             yield f"{address} leaves with the address of {kind_and_name(fip.rule)} instead"
+        yield from _untranslated(translation, view, cluster) if translation.vpc != cluster.router else ()
     yield from _shared_ports(translation, view, cluster)
     by_own_router = isinstance(rule, OvnFip) and not target.switch_rules and translation.vpc != cluster.router
     if not isinstance(rule, OvnSnatRule) and not by_own_router:
@@ -62,6 +74,23 @@ def _limits(translation: Translation, view: View, cluster: ClusterConfig) -> Ite
         yield from [*unserved_hosts(translation.vpc, view, cluster)] or _hosts_beside_targets(translation, view)
     if isinstance(rule, OvnFip | OvnDnatRule) and rule.spec.ip_type == "vip" and not target.switch_rules and not by_own_router:
         yield "the Pod that holds the Vip gets no reply at this address; let it use the Vip"
+
+
+def _untranslated(snat: Translation, view: View, cluster: ClusterConfig) -> Iterator[str]:
+    """In a custom Vpc the routes choose the external port, and an OvnSnatRule applies only at its own."""
+    external, sources = snat.external.subnet, snat.target.subnet
+    routing = routing_of(snat.vpc, external, sources, view, cluster)
+    if not routing.leads_here and not (sources and sources.spec.enable_ecmp):
+        yield (
+            f"no route of Vpc {snat.vpc} leads through Subnet {external.metadata.name}, so the rule serves only hosts in that Subnet; "
+            f"add one to the Vpc's spec.staticRoutes, with the next hop {external.spec.gateway.replace(',', ' or ')}"
+        )
+    if others := [name for name in external_subnets(snat.vpc, view, cluster) if name != external.metadata.name]:
+        alike = (
+            decide(rule, view, cluster).translation for claim in snat.rule.claims for rule in view.select(OVN_SNAT_RULES, "claim", claim)
+        )
+        served = {other.external.lease.subnet for other in alike if other and other.vpc == snat.vpc}
+        yield from (untranslated_note(name) for name in others if name not in served)
 
 
 def _hosts_beside_targets(translation: Translation, view: View) -> Iterator[str]:

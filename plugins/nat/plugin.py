@@ -7,11 +7,11 @@ from dataclasses import replace
 
 from ovnloom.plugins.nat import eips, explain, leaks, load_balancer, node_gateways, pods, policies, rows, statuses
 from ovnloom.plugins.nat.decision import Conflict, Translation, decide, is_switched_off, rules_of
-from ovnloom.plugins.nat.limits import forwarded_ports, limits_of, overriding_fips
+from ovnloom.plugins.nat.limits import forwarded_ports, overriding_fips
 from ovnloom.plugins.nat.model import OVN_EIPS, OvnEip
 from ovnloom.plugins.nat.placement import BALANCED_SERVICES, CONFIG_MAPS, GATEWAY_CONFIG, placement_of
 from ovnloom.plugins.nat.pods import EIP, SNAT
-from ovnloom.plugins.nat.routing import GATEWAYS, ROUTING_VPCS
+from ovnloom.plugins.nat.routing import GATEWAYS
 from ovnloom.plugins.nat.rules import (
     RULES,
     OvnDnatRule,
@@ -52,6 +52,7 @@ from ovnloom.sdk import (
 )
 from ovnloom.sdk.forwarded import NODES_BY_DATAPATH, PEERED_VPCS, SUBNETS_BY_BALANCING, notes
 from ovnloom.sdk.names import ANNOTATION, APPLIED_SPEC
+from ovnloom.sdk.routes import ROUTED_VPCS
 from ovnloom.sdk.uplinks import VLANS
 
 EIP_V4_IP = ANNOTATION + "eip_v4_ip"  # a label of Kube-OVN, by which scripts select OvnEips and rules
@@ -69,7 +70,7 @@ class NatPlugin(Plugin):
         )
         only_read = [replace(kind, render_if=lambda _: False) for kind in (BALANCED_SERVICES, *GATEWAYS)]
         return [
-            ROUTING_VPCS,
+            ROUTED_VPCS,
             PEERED_VPCS,
             SUBNETS_BY_BALANCING,
             OVN_EIPS,
@@ -148,7 +149,6 @@ class NatPlugin(Plugin):
         return node_gateways.hop(packet, view)
 
     def _eip(self, eip: OvnEip, view: View) -> Iterator[Contribution]:
-        statuses.usage(eip, view, self.cluster)  # so that the status is computed again when what this reads changes
         if not eip.metadata.deletion_timestamp or any(self._blocks_deletion(rule, eip, view) for rule in rules_of(eip.metadata.name, view)):
             yield Finalizer(key_of(OVN_EIPS, eip))
         lease = eips.lease_of(eip, view, self.cluster)
@@ -157,7 +157,6 @@ class NatPlugin(Plugin):
             return
         yield ip_object(lease, pod=eip.metadata.name, namespace="", node="", pod_type="OvnEip")
         if port := eips.switch_port(eip, lease):
-            node_gateways.why_not_ready(eip, lease, view)  # for the status, as above
             yield port
 
     def _rule(self, rule: Rule, view: View) -> Iterator[Contribution]:
@@ -173,7 +172,6 @@ class NatPlugin(Plugin):
             yield Annotations(key, {APPLIED_SPEC: spec_as_json(last_valid)})
         yield Labels(key, {EIP_V4_IP: (translation.external.lease.v4 or None) if translation else None})
         if translation:
-            limits_of(translation, view, self.cluster)  # so that the status is computed again when what this reads changes
             yield from self._translating(translation, view)
             yield from policies.contributions(translation, view, self.cluster)
             yield from notes(forwarded_ports(translation, view), view, self.cluster)

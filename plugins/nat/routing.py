@@ -7,31 +7,11 @@ from collections.abc import Iterator, Sequence
 from contextlib import suppress
 from typing import NamedTuple
 
-import msgspec
-
 from ovnloom.plugins.nat.rules import parse_block
-from ovnloom.sdk import ClusterConfig, Fields, Kind, Object, Subnet, View, Vpc, VpcSpec, net
-from ovnloom.sdk.routes import StaticRoute
+from ovnloom.sdk import ClusterConfig, Kind, Object, Subnet, View, net
+from ovnloom.sdk.routes import ROUTED_VPCS, PolicyRoute, RoutedVpcSpec, StaticRoute
 
 _NAMES_DESTINATION = re.compile(r"\.dst\s*==(?!\s*(0\.0\.0\.0|::)/0)")
-
-
-class PolicyRoute(Fields):
-    """An entry of ``spec.policyRoutes``, as its author wrote it: it may be invalid."""
-
-    priority: int = 0
-    match: str = ""
-    action: str = ""
-    next_hop_ip: str = msgspec.field(default="", name="nextHopIP")
-
-
-class RoutingVpcSpec(VpcSpec, rename="camel"):
-    static_routes: list[StaticRoute] = []
-    policy_routes: list[PolicyRoute] = []
-
-
-class RoutingVpc(Vpc):
-    spec: RoutingVpcSpec = msgspec.field(default_factory=RoutingVpcSpec)
 
 
 def _gateways(plural: str, kind: str, *, namespaced: bool) -> Kind[Object]:
@@ -40,7 +20,6 @@ def _gateways(plural: str, kind: str, *, namespaced: bool) -> Kind[Object]:
     return Kind("kubeovn.io", "v1", plural, kind, Object, namespaced=namespaced, optional=True, indexes=indexes)
 
 
-ROUTING_VPCS: Kind[RoutingVpc] = Kind("kubeovn.io", "v1", "vpcs", "Vpc", RoutingVpc, namespaced=False)
 GATEWAYS = (
     _gateways("vpc-nat-gateways", "VpcNatGateway", namespaced=False),
     _gateways("vpc-egress-gateways", "VpcEgressGateway", namespaced=True),
@@ -98,8 +77,8 @@ class Routing(NamedTuple):
 
 def routing_of(name: str, external: Subnet, target: Subnet | None, view: View, cluster: ClusterConfig) -> Routing:
     """Of the Vpc *name*. If the rule's Pods are all in *target*, only the routes in its route table count."""
-    vpc = view.get(ROUTING_VPCS, name)
-    spec = vpc.spec if vpc else RoutingVpcSpec()
+    vpc = view.get(ROUTED_VPCS, name)
+    spec = vpc.spec if vpc else RoutedVpcSpec()
     others = sorted({cluster.external_subnet, *spec.extra_external_subnets} - {external.metadata.name})
     neighbours = [block for subnet in map(view.applied_subnet, others) if subnet for block in subnet.blocks]
     here, outward, inward = list[Route](), list[Route](), list[Route]()

@@ -83,7 +83,6 @@ class NatGatewayPlugin(Plugin):
         """Not for gateways and rules: failover must go on while they are invalid, so ``desired_state`` reports their errors."""
         match obj:
             case IptablesEIP() if not obj.metadata.deletion_timestamp:
-                eips.rules_using(obj, view)  # records the read, so that status.nat follows its rules even while it is invalid
                 yield from eips.problems(obj, view)
             case QoSPolicy() if not obj.metadata.deletion_timestamp:
                 yield from qos.problems(obj, view)
@@ -124,7 +123,7 @@ class NatGatewayPlugin(Plugin):
                 return statuses.of_eip(obj, view)
             case QoSPolicy():
                 return statuses.of_policy(obj, view)
-        return statuses.of_rule(obj, view) if isinstance(obj, Rule) else None
+        return statuses.of_rule(obj, view, self.cluster) if isinstance(obj, Rule) else None
 
     @hookimpl
     def admission_warnings(self, obj: Object, view: View) -> Iterable[str]:
@@ -241,7 +240,6 @@ class NatGatewayPlugin(Plugin):
         if isinstance(error, Conflict):
             view.warn(f"{kind_and_name(rule)} conflicts with this rule: {error}", error.reason, about=error.holder)
         if mapping:
-            view.get(GATEWAYS, mapping.gateway)  # records the read, so that the status follows the active Pod
             for message in self._without_route(rule, mapping, view):
                 view.warn(message, "NoRoute")
             for message in replies.shared_targets(rule, mapping, view):

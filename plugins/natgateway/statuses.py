@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from typing import Any
 
 import msgspec
@@ -11,11 +11,12 @@ from ovnloom.plugins.natgateway import eips, qos, workload
 from ovnloom.plugins.natgateway.decision import decide
 from ovnloom.plugins.natgateway.entries import GATEWAY_ENTRY
 from ovnloom.plugins.natgateway.gateways import DISABLED, Gateway, applied_spec, resolve
-from ovnloom.plugins.natgateway.model import EIPS, GATEWAYS, QOS_POLICIES, READY_REASON, IptablesEIP, QoSPolicy, VpcNatGateway
+from ovnloom.plugins.natgateway.model import EIPS, GATEWAYS, QOS_POLICIES, READY_REASON, IptablesEIP, QoSPolicy, VpcNatGateway, addresses_in
 from ovnloom.plugins.natgateway.pod_configs import eip_entry, rule_entry
 from ovnloom.plugins.natgateway.replicas import Replica, replicas_of
-from ovnloom.plugins.natgateway.rules import Rule, as_status, kind_of
-from ovnloom.sdk import PODS, ClusterConfig, Invalid, Key, Kind, View, condition, config_of, key_of
+from ovnloom.plugins.natgateway.rules import IptablesSnatRule, Rule, as_status, kind_of
+from ovnloom.sdk import PODS, ClusterConfig, Invalid, Key, Kind, View, condition, config_of, key_of, net
+from ovnloom.sdk.routes import ROUTED_VPCS, external_subnets, untranslated_note
 
 
 def of_gateway(obj: VpcNatGateway, view: View, cluster: ClusterConfig) -> Mapping[str, object]:
@@ -92,14 +93,32 @@ def of_eip(eip: IptablesEIP, view: View) -> Mapping[str, object]:
     return status | _readiness(EIPS, key, qos_error or _why_not_applied(gateway, *eip_entry(with_new_status, view), view), view)
 
 
-def of_rule(rule: Rule, view: View) -> Mapping[str, object]:
+def of_rule(rule: Rule, view: View, cluster: ClusterConfig) -> Mapping[str, object]:
     mapping, problem = decide(rule, view)
     if mapping and problem:
         pairs = " and ".join(f"{external} for {internal}" for external, internal in mapping.pairs)
         problem = Invalid(f"{problem}. Until then the previous rule stays in effect, with {pairs}", reason=problem.reason)
     elif mapping:
         problem = _why_not_applied(mapping.gateway, *rule_entry(rule, mapping), view)
-    return {**as_status(rule, mapping), **_readiness(kind_of(rule), key_of(kind_of(rule), rule), problem, view)}
+    note = "; ".join(_bypasses(mapping.gateway, view, cluster)) if mapping and isinstance(rule, IptablesSnatRule) else ""
+    return {**as_status(rule, mapping), **_readiness(kind_of(rule), key_of(kind_of(rule), rule), problem, view, note)}
+
+
+def _bypasses(name: str, view: View, cluster: ClusterConfig) -> Iterator[str]:
+    """Which egress traffic of its Vpc does not get to the gateway *name*."""
+    gateway = view.get(GATEWAYS, name)
+    spec = applied_spec(gateway) if gateway else None
+    if not spec or spec.internal_subnets or spec.internal_cidrs or not (vpc := view.get(ROUTED_VPCS, spec.vpc)):
+        return
+    hops = ",".join([*(route.next_hop_ip for route in vpc.spec.static_routes), *(policy.next_hop_ip for policy in vpc.spec.policy_routes)])
+    own = addresses_in(spec.lan_ip) if spec.lan_ip else ()
+    if not any(net.is_address(hop) and str(net.address(hop)) in own for hop in map(str.strip, hops.split(","))):
+        yield (
+            f"no route of Vpc {spec.vpc} leads to spec.lanIp of gateway {name}; "
+            "add one to the Vpc's spec.staticRoutes, or list the sources in the gateway's spec.internalSubnets"
+        )
+    else:
+        yield from (untranslated_note(other) for other in external_subnets(spec.vpc, view, cluster) if other != spec.external_subnet)
 
 
 def of_policy(policy: QoSPolicy, view: View) -> Mapping[str, object]:

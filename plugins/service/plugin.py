@@ -12,7 +12,7 @@ from ovnloom.plugins.service.fields import FIELDS
 from ovnloom.plugins.service.model import ENDPOINT_SLICES, RULE_VIP, SERVICES, SWITCH_LB_RULES, Service, SwitchLbRule
 from ovnloom.plugins.service.topology import clients
 from ovnloom.plugins.service.validate import problems, too_large
-from ovnloom.plugins.service.vips import VIPS, Vip, attached
+from ovnloom.plugins.service.vips import VIPS, Vip, attached, unanswered
 from ovnloom.sdk import (
     IPS,
     NAMESPACES,
@@ -182,6 +182,8 @@ class ServicePlugin(Plugin):
             found = [target for target in found if target.lease]
         vpc = balancing.vpc_of(rule.metadata.annotations, found, view, self.cluster.router)
         leases = {s: lease for s in self._checked(rule, view) if (lease := view.lease(balancing.check_port(name, s)))}
+        for message in unanswered(rule, vpc, view):
+            view.warn(message, "NoVip")
         if balancing.has_namespace(rule, view):
             yield rows.rule_service(rule, vpc)
         yield from (ip_object(lease, pod=rule.service[1], namespace=rule.service[0], node="", pod_type="Vip") for lease in leases.values())

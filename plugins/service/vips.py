@@ -5,7 +5,8 @@ from __future__ import annotations
 from collections.abc import Callable, Iterator
 
 from ovnloom.plugins.service import rows
-from ovnloom.sdk import SUBNETS, Fields, Kind, Object, SetElement, Subnet, View, register_limit, shown
+from ovnloom.plugins.service.model import SwitchLbRule
+from ovnloom.sdk import SUBNETS, Fields, Kind, Object, SetElement, Subnet, View, net, register_limit, shown
 
 BALANCED = "switch_lb_vip"
 ATTACHED = register_limit("Vip", "spec.attachSubnets", "entries", 100)
@@ -44,3 +45,11 @@ def attached(vip: Vip, view: View, has_balancers: Callable[[Subnet], bool]) -> I
             yield rows.on_switch(name, own_subnet.spec.vpc)
         else:
             view.warn(f"spec.attachSubnets: there is no Subnet {shown(name)}; create it, or take it out of the list")
+
+
+def unanswered(rule: SwitchLbRule, vpc: str, view: View) -> Iterator[str]:
+    """Pods ask for the MAC address of a VIP inside their own Subnet, so something has to hold that address."""
+    for address in rule.addresses:
+        for subnet in view.overlapping_subnets(vpc, [net.network(f"{address}/{32 if address.version == 4 else 128}")]):
+            if not view.holder(name := subnet.metadata.name, str(address)):
+                yield f"spec.vip: Pods of Subnet {name} cannot resolve {address}; create a Vip of the type {BALANCED} with that address"

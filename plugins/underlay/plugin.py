@@ -64,6 +64,7 @@ from ovnloom.sdk.names import (
     in_ovn,
     interconnection_port,
 )
+from ovnloom.sdk.replies import return_paths
 from ovnloom.sdk.uplinks import why_node_is_cut_off
 
 MAX_NAMES_SHOWN = 3  # objects in a message
@@ -89,7 +90,6 @@ class UnderlayPlugin(Plugin):
             case ProviderNetwork():
                 yield from network_problems(obj)
             case Vlan():
-                view.select(SUBNETS, "vlan", obj.metadata.name)  # so that the status is computed again when they change
                 yield from vlan_problems(obj)
                 yield from self._vlan_reference_problems(obj, view)
             case Subnet():
@@ -135,7 +135,7 @@ class UnderlayPlugin(Plugin):
             case Cluster() if self.config.interface:
                 yield from self._default_network()
             case ProviderNetwork():
-                for node in view.list(NODES):  # so the status, too, is computed again when they change
+                for node in view.list(NODES):
                     report = report_of(node, obj.metadata.name)
                     for reason, message in (("UplinkDegraded", report.warning), ("NoCarrier", report.carrier_problem)):
                         if message:
@@ -239,7 +239,9 @@ class UnderlayPlugin(Plugin):
         connected = (node for node in nodes if node.ready and report_of(node, vlan.network).ready)
         if answering := min(connected, key=lambda node: (bool(why_node_is_cut_off(node, vlan.network)), node.metadata.name), default=None):
             yield from interconnection.one_arp_reply(view.node_port(answering))
-        overlay_blocks = [block for other in view.select(SUBNETS, "vpc", applied.spec.vpc) if other.routed_by_vpc for block in other.blocks]
+        overlays = [other for other in view.select(SUBNETS, "vpc", applied.spec.vpc) if other.routed_by_vpc]
+        overlay_blocks = [block for other in overlays for block in other.blocks]
+        yield from return_paths(overlays, view, self.cluster)  # its pods ask a hostPort by the VLAN, and the router would answer directly
         yield from interconnection.policies([address for node in view.list(NODES) for address in node.internal_ips], overlay_blocks)
         if interconnection.in_default_vpc and applied.spec.enable_lb is False:
             yield from interconnection.service_policies(self.cluster.service_cidr)

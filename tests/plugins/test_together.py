@@ -6,6 +6,11 @@ from typing import Any
 
 import pytest
 
+from ovnloom.core.status import status_json
+from ovnloom.plugins.natgateway.model import GATEWAYS
+from ovnloom.plugins.natgateway.rules import SNAT_RULES
+from ovnloom.plugins.service.model import SWITCH_LB_RULES
+from ovnloom.sdk import IPS
 from ovnloom.sdk.names import POD_MTU, USERSPACE_DATAPATH
 from ovnloom.sdk.node import NextHop, PodRoute
 from ovnloom.sdk.testing import FakeCluster, node, pod
@@ -88,3 +93,36 @@ def test_two_nat_gateways_with_one_target_say_so() -> None:
     assert not told(cluster, "one")
     nat_gateway.apply(cluster, nat_gateway.dnat("two", "e2", 80))
     assert "through gateway second" in told(cluster, "one") and "through gateway gw" in told(cluster, "two")
+
+
+def test_an_ovnsnatrule_names_the_traffic_that_passes_it_by(cluster: FakeCluster) -> None:
+    cluster.apply(manifest("Vpc", "blue", staticRoutes=[]), snat(vpcSubnet="blue-1"))
+    assert "no route of Vpc blue leads through Subnet external" in note(cluster, "s")
+    cluster.apply(manifest("Vpc", "blue", staticRoutes=[DEFAULT]))
+    assert not note(cluster, "s")
+    cluster.apply(*physical("other", "10.8.0.0/24", tag=8), manifest("Vpc", "blue", extraExternalSubnets=["other"]))
+    assert "hosts in Subnet other are reached directly" in note(cluster, "s")
+    cluster.apply(manifest("OvnEip", "o", externalSubnet="other"), manifest("OvnSnatRule", "o", ovnEip="o", vpcSubnet="blue-1"))
+    assert not note(cluster, "s")
+
+
+def test_an_iptablessnatrule_says_that_no_route_leads_to_its_gateway() -> None:
+    rule = manifest("IptablesSnatRule", "s", eip="e1", internalCIDR="10.0.1.0/24")
+    cluster = nat_gateway.serving(nat_gateway.eip("e1"), rule)
+    assert "no route of Vpc" in str(bytes(status_json(cluster.get(SNAT_RULES, "s"))))
+    spec = cluster.get(GATEWAYS, "gw").spec
+    cluster.apply(manifest("Vpc", spec.vpc, staticRoutes=[{"cidr": "0.0.0.0/0", "nextHopIP": spec.lan_ip.partition(",")[0]}]))
+    assert "no route of Vpc" not in str(bytes(status_json(cluster.get(SNAT_RULES, "s"))))
+
+
+def test_a_default_route_does_not_make_a_cluster_ip_a_target(cluster: FakeCluster) -> None:
+    to_pod = {"cidr": "0.0.0.0/0", "nextHopIP": cluster.get(IPS, "b.shop").addresses[0]}
+    cluster.apply(manifest("Vpc", "blue", staticRoutes=[to_pod]), dnat(ipName="", vpc="blue", v4Ip="10.96.0.10"))
+    assert "a ClusterIP cannot be a target" in told(cluster, "d")
+
+
+def test_a_switch_lb_rule_inside_a_subnet_asks_for_its_vip(cluster: FakeCluster) -> None:
+    cluster.apply(manifest("SwitchLBRule", "r", vip="10.16.0.200", selector=["app:web"], ports=[{"port": 80, "protocol": "TCP"}]))
+    assert "cannot resolve 10.16.0.200" in str(bytes(status_json(cluster.get(SWITCH_LB_RULES, "r"))))
+    cluster.apply(manifest("Vip", "r", subnet="ovn-default", v4ip="10.16.0.200", type="switch_lb_vip"))
+    assert "cannot resolve" not in str(bytes(status_json(cluster.get(SWITCH_LB_RULES, "r"))))

@@ -10,6 +10,7 @@ from tests.e2e.paths.network import CLOSED_PORT, FAR_VLAN, PORT, Addresses, Serv
 from tests.e2e.paths.probes import End, Outcome, Request
 from tests.e2e.paths.site import Site
 from tests.e2e.paths.table import (
+    BY_GATEWAY_NODES,
     BY_NAT_GATEWAY,
     BY_NODE,
     BY_ROUTER,
@@ -34,6 +35,7 @@ class Peer(StrEnum):
     ITSELF = "the Pod itself"
     NEIGHBOUR = "Pod on the same node"
     POD = "Pod on another node"
+    U2O_POD = "Pod on a VLAN with u2o"
     PEERED_POD = "Pod of the peered Vpc"
     DEFAULT_POD = "Pod of the default Vpc"
     TRANSLATED_POD = "Pod of another Vpc behind SNAT"
@@ -45,7 +47,7 @@ class Peer(StrEnum):
     ROUTED_HOST = "host with a route through a node"
 
 
-PODS_OF_ITS_VPC, NODES = {Peer.NEIGHBOUR, Peer.POD}, {Peer.OWN_NODE, Peer.NODE}
+PODS_OF_ITS_VPC, NODES = {Peer.NEIGHBOUR, Peer.POD, Peer.U2O_POD}, {Peer.OWN_NODE, Peer.NODE}
 HOSTS = {Peer.HOST, Peer.U2O_HOST, Peer.FAR_HOST, Peer.ROUTED_HOST}
 
 
@@ -89,7 +91,7 @@ def cases(site: Site, server: Server) -> Iterator[Case]:
                     yield Case(server, way, peer, request, server.pod.name, frozenset(sources))
     for peer, host in hosts_outside(site, server).items():
         for request in requests(site, server, None, peer, site.server(server), host.addresses, PORT):
-            yield Case(server, None, peer, request, host.name, frozenset({source_seen_outside(site, server, request.family)}))
+            yield Case(server, None, peer, request, host.name, frozenset(sources_seen_outside(site, server, request.family)))
     if site.with_policies and server.target.policy != Policy.OTHERS:
         for address in server.pod.addresses.values():
             request = Request(peers(site, server, WayIn.ADDRESS)[Peer.POD], address, CLOSED_PORT, "tcp")
@@ -107,7 +109,8 @@ def requests(site: Site, server: Server, way: WayIn | None, peer: Peer, client: 
             every.pop()  # the manual's one limit that no object names: that datapath does not hairpin fragments
         if whole_address and policy != Policy.ITSELF:  # a NetworkPolicy cannot name ICMP
             every.append(Request(client, address, 0, "icmp"))
-        if peer == Peer.TRANSLATED_POD and way in BY_NAT_GATEWAY and site.userspace and warns_of_large_replies(site, server):
+        translated_twice = peer == Peer.TRANSLATED_POD and way in BY_NAT_GATEWAY | {WayIn.DISTRIBUTED_FIP}
+        if translated_twice and site.userspace and warns_of_large_replies(site, server):
             every = [request for request in every if request.size != LARGE[Mtu.USUAL]]
         for request in every:
             limit = userspace_limit(site, server, way, peer, request) if site.userspace else ""
@@ -161,6 +164,8 @@ def peers(site: Site, server: Server, way: WayIn) -> dict[Peer, End]:
     everybody[Peer.TRANSLATED_POD] = site.pod(translated_client(site, server).pod)
     if place in (Place.DEFAULT, Place.SECOND) and way == WayIn.ADDRESS:
         everybody[Peer.ROUTED_HOST] = site.routed_host
+    if place == Place.DEFAULT:
+        everybody[Peer.U2O_POD] = site.pod(network.u2o_client.pod)
     if place == Place.PEERED:
         everybody[Peer.PEERED_POD] = site.pod(*network.hub.clients.values())
     if place not in ON_VLANS and (vlans := [each.subnet.vlan for each in network.servers if each.target.place == Place.U2O]):
@@ -180,7 +185,7 @@ def source_seen_by_pod(site: Site, server: Server, way: WayIn, peer: Peer, clien
     if peer == Peer.ITSELF:
         return source_seen_by_itself(site, server, way)
     if peer == Peer.ROUTED_HOST:  # its route leads to the worker
-        leaves_by_node = server.target.way_out in (WayOut.DISTRIBUTED, WayOut.CENTRALIZED) and server.target.way_in not in BY_ROUTER
+        leaves_by_node = server.target.way_out in (WayOut.DISTRIBUTED, *BY_GATEWAY_NODES) and server.target.way_in not in BY_ROUTER
         return own if server.target.host == Host.WORKER or leaves_by_node else nobody
     if peer == Peer.TRANSLATED_POD:
         return set(translated_client(site, server).outside.values()) if way in EXTERNAL else nobody
@@ -196,7 +201,7 @@ def source_seen_by_pod(site: Site, server: Server, way: WayIn, peer: Peer, clien
         front_node = site.node_addresses(site.front_node(server))
         if peer in PODS_OF_ITS_VPC:
             return own | its_node | front_node
-        replies_pass_the_node = place not in ON_VLANS and server.target.way_out != WayOut.CENTRALIZED
+        replies_pass_the_node = place not in ON_VLANS and server.target.way_out not in BY_GATEWAY_NODES
         return own if way != WayIn.NODE_PORT and replies_pass_the_node else front_node
     if peer in PODS_OF_ITS_VPC:
         return its_node if place == Place.VLAN else own
@@ -221,7 +226,7 @@ def source_seen_by_itself(site: Site, server: Server, way: WayIn) -> set[str]:
     if way in BY_NAT_GATEWAY and server.target.place in CUSTOM_VPCS and server.target.way_out == WayOut.SECOND_EXTERNAL:
         return set()  # it has no SNAT in the gateway's external Subnet
     if way in BY_NAT_GATEWAY:
-        return {*server.front.values(), *(source_seen_outside(site, server, family) for family in server.front)}
+        return {*server.front.values(), *(source for family in server.front for source in sources_seen_outside(site, server, family))}
     return set(server.front.values() if way in FLOATING and server.target.place in CUSTOM_VPCS else HAIRPIN)
 
 
@@ -233,12 +238,13 @@ def hosts_outside(site: Site, server: Server) -> dict[Peer, End]:
     return {Peer.HOST: site.host(vlan), Peer.FAR_HOST: site.host(FAR_VLAN)}
 
 
-def source_seen_outside(site: Site, server: Server, family: str) -> str:
+def sources_seen_outside(site: Site, server: Server, family: str) -> set[str]:
     target = server.target
     if target.way_in in FLOATING & BY_ROUTER or (target.way_in in FLOATING and target.way_out == WayOut.NAT_GATEWAY):
-        return server.front[family]  # it stands for the Pod in both directions, on the way that the Pod's connections take
+        return {server.front[family]}  # it stands for the Pod in both directions, on the way that the Pod's connections take
     if server.outside:
-        return server.outside[family]
+        return {server.outside[family]}
     if target.place in ON_VLANS:
-        return server.pod.addresses[family]
-    return site.node(site.network.hosts[Host.GATEWAY] if target.way_out == WayOut.CENTRALIZED else server.pod.node).addresses[family]
+        return {server.pod.addresses[family]}
+    nodes = site.network.gateway_nodes(target) if target.way_out in BY_GATEWAY_NODES else [server.pod.node]
+    return {site.node(node).addresses[family] for node in nodes}

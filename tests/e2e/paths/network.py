@@ -10,6 +10,7 @@ from tests.e2e.cluster import SYSTEM, Json, crd_spec, namespace_spec, pod_spec, 
 from tests.e2e.interfaces import definition
 from tests.e2e.multus import GROUP, KIND, PLURAL
 from tests.e2e.paths.table import (
+    BY_GATEWAY_NODES,
     BY_NAT_GATEWAY,
     CUSTOM_VPCS,
     EXTERNAL,
@@ -37,6 +38,7 @@ TRANSLATED_CLIENTS = [
     Target(place, WayIn.ADDRESS, way_out, Policy.OTHERS, Mtu.USUAL, Host.WORKER)
     for place, way_out in ((Place.DEFAULT, WayOut.SNAT), (Place.OWN, WayOut.SNAT_RULE))
 ]
+U2O_CLIENT = Target(Place.U2O, WayIn.ADDRESS, WayOut.PHYSICAL, Policy.OTHERS, Mtu.USUAL, Host.WORKER)
 Addresses = Mapping[str, str]  # by family
 
 
@@ -145,6 +147,7 @@ class Network:
         self._by_kind: dict[tuple[Target, str], Server] = {}
         self.servers = [self._server(target) for target in targets]
         self.translated_clients = [self._pod_like(kind) for kind in TRANSLATED_CLIENTS]
+        self.u2o_client = self._pod_like(U2O_CLIENT)
         self.rules += [rule for server in self.servers for rule in self.way_in(server, server)]
 
     def add_twin(self, server: Server) -> Server:
@@ -216,9 +219,9 @@ class Network:
         self._route(vpc, self.hub.home.blocks, self._peering_address(vpc, 1))
 
     def _subnet_of(self, target: Target, vpc: Vpc) -> Subnet:
-        centralized, smaller = target.way_out == WayOut.CENTRALIZED, target.mtu == Mtu.SMALLER
+        centralized, smaller = target.way_out in BY_GATEWAY_NODES, target.mtu == Mtu.SMALLER
         stem = vpc.name if target.place in CUSTOM_VPCS else f"paths-{target.place.name.lower()}"
-        name = f"{stem}-{'central' if centralized else 'pods'}{'-small' if smaller else ''}"
+        name = f"{stem}-{target.way_out.name.lower() if centralized else 'pods'}{'-small' if smaller else ''}"
         if name in self.subnets:
             return self.subnets[name]
         spec: Json = {"vpc": vpc.name} | ({"mtu": SMALLER_MTU} if smaller else {})
@@ -227,7 +230,11 @@ class Network:
         else:
             subnet, spec["natOutgoing"] = self._overlay_block(name), vpc is self.default_vpc
         if centralized:
-            spec |= {"gatewayType": "centralized", "gatewayNode": self.hosts[Host.GATEWAY]}
+            spec |= {
+                "gatewayType": "centralized",
+                "gatewayNode": ",".join(self.gateway_nodes(target)),
+                "enableEcmp": target.way_out == WayOut.ECMP,
+            }
         if target.place == Place.SECOND:
             spec["provider"] = f"{name}.{NAMESPACE}.ovn"
             self.base.append(definition(name, NAMESPACE))
@@ -237,6 +244,9 @@ class Network:
             self._route(vpc, subnet.blocks, self.external.at(254), "policySrc")
         self._add_subnet(subnet, **spec)
         return subnet
+
+    def gateway_nodes(self, target: Target) -> list[str]:
+        return [self.hosts[Host.GATEWAY], *([self.nodes[0]] if target.way_out == WayOut.ECMP else [])]
 
     # Pods
 

@@ -42,6 +42,7 @@ class WayIn(StrEnum):
 class WayOut(StrEnum):
     DISTRIBUTED = "distributed"
     CENTRALIZED = "centralized"
+    ECMP = "centralized with ECMP"
     PHYSICAL = "the VLAN's router"
     EIP = "annotation eip"
     SNAT = "annotation snat"
@@ -90,9 +91,10 @@ EXTERNAL = BY_ROUTER | BY_NAT_GATEWAY
 FLOATING = {WayIn.FIP, WayIn.DISTRIBUTED_FIP, WayIn.GATEWAY_FIP}
 WHOLE_ADDRESS = FLOATING | {WayIn.ADDRESS, WayIn.VIP}  # the others forward one port
 
+BY_GATEWAY_NODES = {WayOut.CENTRALIZED, WayOut.ECMP}
 _ANY_VPC = {WayOut.SNAT_RULE, WayOut.NAT_GATEWAY, WayOut.EGRESS_GATEWAY, WayOut.SECOND_EXTERNAL}
 WAYS_OUT = {
-    Place.DEFAULT: _ANY_VPC | {WayOut.DISTRIBUTED, WayOut.CENTRALIZED, WayOut.EIP, WayOut.SNAT},
+    Place.DEFAULT: _ANY_VPC | {WayOut.DISTRIBUTED, WayOut.CENTRALIZED, WayOut.ECMP, WayOut.EIP, WayOut.SNAT},
     Place.OWN: _ANY_VPC | {WayOut.SOURCE_ROUTE},
     Place.PEERED: _ANY_VPC | {WayOut.SOURCE_ROUTE},
     Place.VLAN: {WayOut.PHYSICAL},  # no router of OVN is on its way
