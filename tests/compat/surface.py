@@ -1,33 +1,12 @@
-"""What a plugin's author could use of main f68783b: ``surface.golden`` holds each name, how it is called, and what it has.
-
-Written by this file in a checkout of that commit (``python surface.py > surface.golden``), and never again: what it lists keeps working.
-"""
+"""A name of the API as lines of a golden file: how it is called, and what it has. ``surface.golden`` has those of f68783b."""
 
 from __future__ import annotations
 
 import inspect
-from collections.abc import Iterator
+import re
+from collections.abc import Iterable, Iterator
 from importlib import import_module
 from typing import Any
-
-MODULES = (
-    "cluster",
-    "config",
-    "desired.host",
-    "desired.model",
-    "errors",
-    "hooks",
-    "kube.kinds",
-    "kube.objects",
-    "names",
-    "net",
-    "ovn.priorities",
-    "plugins",
-    "status",
-    "testing",
-    "view",
-    "workers",
-)
 
 
 def parameters(function: Any) -> str:
@@ -54,19 +33,18 @@ def members(thing: type) -> Iterator[str]:
         yield f"{name}({parameters(one)})" if inspect.isfunction(one) else name
 
 
-def lines() -> Iterator[str]:
-    """The public names that each module itself defines or offers, each with its parameters; below a class its members."""
-    for module in MODULES:
-        found = import_module(f"ovnloom.core.{module}")
-        offered = set(getattr(found, "__all__", ()))
-        for name, one in sorted(vars(found).items()):
-            own = getattr(one, "__module__", found.__name__) == found.__name__ and not inspect.ismodule(one)
-            if name.startswith("_") or name in ("annotations", "T", "log") or not (own or name in offered):
-                continue
-            yield f"{module} {name}" + (f"({parameters(one)})" if inspect.isclass(one) or inspect.isfunction(one) else "")
-            if inspect.isclass(one):
-                yield from (f"{module} {name}.{member}" for member in members(one))
+def described(module: str, name: str, thing: object, *, values: bool = False) -> Iterator[str]:
+    """With *values*, a text constant shows its value: keys of annotations are stored in clusters."""
+    is_callable = inspect.isclass(thing) or inspect.isfunction(thing)
+    yield f"{module} {name}" + (f"({parameters(thing)})" if is_callable else "")
+    if inspect.isclass(thing):
+        yield from (f"{module} {name}.{member}" for member in members(thing))
+    if values and isinstance(thing, str) and "(" not in thing:
+        yield f"{module} {name} = {thing!r}"
 
 
-if __name__ == "__main__":
-    print(*lines(), sep="\n")
+def as_of_today(package: str, golden: Iterable[str]) -> Iterator[str]:
+    """Today's lines for the names that *golden* lists."""
+    for module, name in dict.fromkeys((words[0], re.split(r"\W", words[1])[0]) for words in map(str.split, golden)):
+        if hasattr(found := import_module(f"{package}.{module}"), name):
+            yield from described(module, name, getattr(found, name), values=True)

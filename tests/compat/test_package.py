@@ -4,6 +4,8 @@ from __future__ import annotations
 
 import asyncio
 import importlib
+import os
+import subprocess
 import sys
 from collections.abc import Iterator
 from pathlib import Path
@@ -64,6 +66,13 @@ def test_the_package_does_what_it_did() -> None:
         assert list(world.rows("QoS").values()) == [row]
     world.delete(PODS, "web", "default")
     assert not world.rows("QoS")
+
+
+def test_a_package_for_55e9cad0_passes_its_own_tests() -> None:
+    package = HERE / "55e9cad0/package"
+    argv = [sys.executable, "-m", "pytest", "--noconftest", "-p", "no:cacheprovider", package / "tests/checks.py"]
+    done = subprocess.run(argv, env={**os.environ, "PYTHONPATH": f"{package}:{HERE.parents[1]}"}, capture_output=True, text=True)
+    assert done.returncode == 0, done.stdout
 
 
 def test_its_worker_has_what_it_needs() -> None:

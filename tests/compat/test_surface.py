@@ -1,8 +1,9 @@
-"""Names, parameters and members that plugins written for main f68783b use: all there, and what came since may be left out."""
+"""Names, parameters and members that plugins written for a release use: all there, and what came since may be left out."""
 
 from __future__ import annotations
 
 import re
+from importlib import import_module
 from pathlib import Path
 
 import pytest
@@ -10,9 +11,11 @@ import pytest
 from ovnloom.core.testing import cluster_with, pod
 from ovnloom.core.view import View
 from ovnloom.sdk.selectors import selector_set, wanted
-from tests.compat.surface import lines
+from tests.compat import snapshot
+from tests.compat.surface import as_of_today
 
-GOLDEN = Path(__file__).with_name("surface.golden")
+HERE = Path(__file__).parent
+RELEASE = HERE / "55e9cad0"
 
 
 def split(line: str) -> tuple[str, list[str], set[str]]:
@@ -41,9 +44,19 @@ def broken(old: str, new: str | None) -> str:
     return ""
 
 
-def test_what_plugins_use_is_there_and_is_used_in_the_same_way() -> None:
-    now = {split(line)[0]: line for line in lines()}
-    old = GOLDEN.read_text().splitlines()
+@pytest.mark.parametrize("part", ["commands", "values", "crds"])
+def test_what_users_write_is_still_taken(part: str) -> None:
+    assert not set((RELEASE / f"{part}.golden").read_text().splitlines()) - set(getattr(snapshot, part)())
+
+
+def test_modules_can_still_be_imported() -> None:
+    assert all(import_module(f"ovnloom.{name}") for name in (RELEASE / "modules.golden").read_text().split())
+
+
+@pytest.mark.parametrize(("package", "golden"), [("ovnloom.core", HERE / "surface.golden"), ("ovnloom", RELEASE / "sdk.golden")])
+def test_what_plugins_use_is_there_and_is_used_in_the_same_way(package: str, golden: Path) -> None:
+    old = golden.read_text().splitlines()
+    now = {split(line)[0]: line for line in as_of_today(package, old)}
     assert len(old) > 400
     wrong = [f"{line}: {why}" for line in old if (why := broken(line, now.get(split(line)[0])))]
     assert not wrong, "\n".join(wrong)
