@@ -45,28 +45,16 @@ from ovnloom.agent.request import (
 from ovnloom.agent.undo import Undo
 from ovnloom.agent.uplink.database import BRIDGE_MAPPINGS
 from ovnloom.agent.veth import PodInterface, host_end
-from ovnloom.core.attachments import interfaces_of, is_selected
+from ovnloom.core.base.errors import shown
+from ovnloom.core.base.wait import Signal
 from ovnloom.core.desired.host import BRIDGE, Route
-from ovnloom.core.errors import shown
+from ovnloom.core.kube.attachments import interfaces_of, is_selected
 from ovnloom.core.kube.cache import Cache
 from ovnloom.core.kube.client import ApiError
 from ovnloom.core.kube.kinds import Pod, Subnet
-from ovnloom.core.names import (
-    ALLOCATED,
-    CONFIGURED_BY,
-    DEFAULT_PROVIDER,
-    LOGICAL_SWITCH,
-    NETWORKS,
-    PROVIDER_NETWORK,
-    ROUTED,
-    VENDOR,
-    VLAN_ID,
-    VXLAN_PORTS,
-    in_ovn,
-    machine_of,
-)
-from ovnloom.core.pod_config import ConfiguredInterface, PodConfig
-from ovnloom.core.wait import Signal
+from ovnloom.core.kube.names import ALLOCATED, CONFIGURED_BY, DEFAULT_PROVIDER, LOGICAL_SWITCH, NETWORKS, ROUTED, VENDOR, in_ovn, machine_of
+from ovnloom.core.kube.pod_config import ConfiguredInterface, PodConfig
+from ovnloom.sdk.names import PROVIDER_NETWORK, VLAN_ID, VXLAN_PORTS
 
 log = structlog.get_logger()
 

@@ -10,29 +10,27 @@ from typing import Any
 from msgspec.structs import replace as copied
 
 from ovnloom.agent.request import CONFIGURATION, FAILED, INTERFACE, TRY_AGAIN, CniError, WantedRoute
-from ovnloom.core.attachments import interfaces_of, selected_networks
+from ovnloom.core.base.errors import shown
+from ovnloom.core.base.net import address, is_address, network, split, with_prefix
 from ovnloom.core.desired.host import Route
-from ovnloom.core.errors import shown
+from ovnloom.core.kube.attachments import interfaces_of, selected_networks
 from ovnloom.core.kube.kinds import Ip, Pod
-from ovnloom.core.names import (
+from ovnloom.core.kube.names import (
     ALLOCATED,
     CIDR,
-    DEFAULT_GATEWAY,
     DEFAULT_PROVIDER,
-    DEFAULT_ROUTE,
     GATEWAY,
     IP_ADDRESS,
     LOGICAL_SWITCH,
     MAC_ADDRESS,
-    MACHINE_PODS,
     OWNER_UID,
     annotation_for,
     machine_of,
     pod_or_vm_uid,
     port_of,
 )
-from ovnloom.core.net import address, is_address, network, split, with_prefix
-from ovnloom.core.plugins import about_attachment
+from ovnloom.core.plugin_host.plugins import about_attachment
+from ovnloom.sdk.names import DEFAULT_GATEWAY, DEFAULT_ROUTE, MACHINE_PODS
 
 # In ``external_ids`` of the switch's interface, if the pod is attached to a further network by it. Older ones need no marks: each was its
 # pod's only one.

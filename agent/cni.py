@@ -26,8 +26,8 @@ from ovnloom.core.desired.host import BRIDGE, Route
 from ovnloom.core.kube.cache import Cache
 from ovnloom.core.kube.client import ApiError
 from ovnloom.core.kube.kinds import Pod
+from ovnloom.core.kube.names import DEFAULT_PROVIDER, VENDOR, machine_of
 from ovnloom.core.kube.resource import Metadata
-from ovnloom.core.names import DEFAULT_PROVIDER, VENDOR, machine_of
 
 log = structlog.get_logger()
 

@@ -15,13 +15,13 @@ from typing import NamedTuple
 import msgspec
 import structlog
 
+from ovnloom.core.base.wait import Signal
 from ovnloom.core.kube import backoff
 from ovnloom.core.kube.cache import Cache
 from ovnloom.core.kube.client import ApiError, Client
 from ovnloom.core.kube.kinds import NODES, Node, NodeStatus
 from ovnloom.core.kube.resource import Kind
 from ovnloom.core.kube.wire import decode
-from ovnloom.core.wait import Signal
 
 log = structlog.get_logger()
 

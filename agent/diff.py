@@ -8,9 +8,9 @@ from itertools import chain
 
 from ovnloom.agent import ovs
 from ovnloom.agent.kernel import Kernel
+from ovnloom.core.base.net import network
 from ovnloom.core.desired.host import Address, HostState, Link, OvsExternalId, OvsPort, Route, Rule, Sysctl
-from ovnloom.core.names import TUNNEL_OVERHEAD
-from ovnloom.core.net import network
+from ovnloom.sdk.names import TUNNEL_OVERHEAD
 
 DEFAULT_ENCAP_IP = "ovn-encap-ip-default"  # ovn-controller(8): the tunnel address of ports without ``encap-ip``
 TEMPORARY = {"ovnloom": "temporary"}  # in external_ids of an interface: its port is removed when no plugin returns it any more

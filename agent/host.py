@@ -23,6 +23,7 @@ from ovnloom.agent.pod_network import conntrack
 from ovnloom.agent.pod_network.netlink import NETFILTER, Netlink
 from ovnloom.agent.traffic import netem_removals, traffic_writes
 from ovnloom.agent.uplink import vswitchd
+from ovnloom.core.base.wait import Signal
 from ovnloom.core.desired.host import (
     Address,
     Forwarded,
@@ -38,7 +39,6 @@ from ovnloom.core.desired.host import (
     TunnelAddress,
 )
 from ovnloom.core.kube import backoff
-from ovnloom.core.wait import Signal
 
 log = structlog.get_logger()
 

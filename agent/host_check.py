@@ -11,9 +11,9 @@ import structlog
 
 from ovnloom.agent import firewall_probe, netns
 from ovnloom.agent.firewall_probe import Table, Tunnel
+from ovnloom.core.base.wait import Signal
 from ovnloom.core.kube.kinds import Node, readable
-from ovnloom.core.names import TUNNEL_ADDRESSES, TUNNEL_OVERHEAD
-from ovnloom.core.wait import Signal
+from ovnloom.sdk.names import TUNNEL_ADDRESSES, TUNNEL_OVERHEAD
 
 log = structlog.get_logger()
 

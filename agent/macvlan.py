@@ -11,7 +11,7 @@ from pyroute2.netlink.exceptions import NetlinkError
 
 from ovnloom.agent import kernel
 from ovnloom.agent.veth import PodInterface
-from ovnloom.core.net import Network, contains
+from ovnloom.core.base.net import Network, contains
 
 
 def mac_for(pod_uid: str, interface: str) -> str:

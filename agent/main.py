@@ -41,28 +41,31 @@ from ovnloom.agent.ra_guard import RaGuard, mark_older_ports
 from ovnloom.agent.request import CONFIGURATION, FAILED, TRY_AGAIN, CniError, Request
 from ovnloom.agent.traffic import marked
 from ovnloom.agent.uplink.uplinks import Uplinks
-from ovnloom.core import packages
+from ovnloom.core.base.errors import Invalid
+from ovnloom.core.base.wait import Signal
 from ovnloom.core.config import Config
 from ovnloom.core.desired.host import BRIDGE, NODE_LINK, HostState, Route
-from ovnloom.core.engine.batch import Failure
-from ovnloom.core.errors import Invalid
 from ovnloom.core.kube.cache import Cache, differs
 from ovnloom.core.kube.callers import Callers
 from ovnloom.core.kube.client import ApiError, Client
 from ovnloom.core.kube.events import Events
+from ovnloom.core.kube.failure import Failure
 from ovnloom.core.kube.kinds import NODES, PODS, SUBNETS, Node, Pod, Subnet
+from ovnloom.core.kube.names import DEFAULT_PROVIDER, LOGICAL_SWITCH
+from ovnloom.core.kube.pod_config import PodConfig
 from ovnloom.core.kube.reflector import Reflector
 from ovnloom.core.kube.resource import Key, Kind, Object
 from ovnloom.core.kube.wire import decode
 from ovnloom.core.kube.writer import Writer
-from ovnloom.core.names import DEFAULT_PROVIDER, LOGICAL_SWITCH, PROVIDER_NETWORK, report_key
-from ovnloom.core.plugins import PluginSet
-from ovnloom.core.pod_config import PodConfig
+from ovnloom.core.plugin_host import packages
+from ovnloom.core.plugin_host.plugins import PluginSet
 from ovnloom.core.process import health, process_metrics
 from ovnloom.core.process.plugin_metrics import PluginMetrics
-from ovnloom.core.process.workers import NodeContext, Workers
-from ovnloom.core.view import View, changed_reads
-from ovnloom.core.wait import Signal
+from ovnloom.core.process.workers import Workers
+from ovnloom.core.reading.contexts import NodeContext
+from ovnloom.core.reading.readers import changed_reads
+from ovnloom.core.reading.view import View
+from ovnloom.sdk.names import PROVIDER_NETWORK, report_key
 
 log = structlog.get_logger()
 

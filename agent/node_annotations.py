@@ -11,13 +11,14 @@ import structlog
 from ovnloom.agent.condition import NodeWithConditions
 from ovnloom.agent.host import Host
 from ovnloom.agent.ovs import Switch
+from ovnloom.core.base.wait import Signal
 from ovnloom.core.kube import backoff
 from ovnloom.core.kube.cache import Cache
 from ovnloom.core.kube.client import MERGE_PATCH, ApiError, Client
 from ovnloom.core.kube.kinds import NODES
+from ovnloom.core.kube.names import CHASSIS
 from ovnloom.core.kube.wire import decode
-from ovnloom.core.names import CHASSIS, POD_MTU, TUNNEL_ADDRESSES, USERSPACE_DATAPATH
-from ovnloom.core.wait import Signal
+from ovnloom.sdk.names import POD_MTU, TUNNEL_ADDRESSES, USERSPACE_DATAPATH
 
 log = structlog.get_logger()
 

@@ -8,12 +8,13 @@ import structlog
 
 from ovnloom.agent.plugin_kinds import PluginKinds
 from ovnloom.agent.pod_state import PodStates
-from ovnloom.core import packages
 from ovnloom.core.desired.host import HostState, checked, merge
 from ovnloom.core.desired.host_uplink import Uplink
 from ovnloom.core.kube.kinds import Node
-from ovnloom.core.plugins import PluginSet
-from ovnloom.core.view import ReadKey, View
+from ovnloom.core.plugin_host import packages
+from ovnloom.core.plugin_host.plugins import PluginSet
+from ovnloom.core.reading.readers import ReadKey
+from ovnloom.core.reading.view import View
 
 log = structlog.get_logger()
 

@@ -19,8 +19,8 @@ from ovsdbapp.backend.ovs_idl.command import BaseCommand
 from ovsdbapp.backend.ovs_idl.connection import Connection, OvsdbIdl
 from ovsdbapp.backend.ovs_idl.transaction import Transaction
 
+from ovnloom.core.base.wait import Signal
 from ovnloom.core.process import process_metrics
-from ovnloom.core.wait import Signal
 
 log = structlog.get_logger()
 

@@ -7,10 +7,11 @@ from __future__ import annotations
 from collections.abc import Collection
 from importlib.metadata import entry_points
 
-from ovnloom.core import packages
+from ovnloom.core.base.errors import ConfigError
 from ovnloom.core.config import Config
-from ovnloom.core.errors import ConfigError
-from ovnloom.core.plugins import AGENT, CONTROLLER, PluginSet, load
+from ovnloom.core.plugin_host import packages
+from ovnloom.core.plugin_host.loading import load
+from ovnloom.core.plugin_host.plugins import AGENT, CONTROLLER, PluginSet
 
 
 def load_usable(config: Config) -> tuple[PluginSet, list[str]]:

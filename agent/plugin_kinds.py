@@ -6,10 +6,10 @@ from collections.abc import Iterable
 from dataclasses import replace
 from typing import Any
 
-from ovnloom.core.errors import Retry
+from ovnloom.core.base.errors import Retry
 from ovnloom.core.kube.merged_kinds import merge_kinds
 from ovnloom.core.kube.resource import Kind, Object
-from ovnloom.core.plugins import Plugin, PluginSet
+from ovnloom.core.plugin_host.plugins import Plugin, PluginSet
 
 
 class PluginKinds:

@@ -11,15 +11,16 @@ import structlog
 from ovnloom.agent.attachment import ADDRESSES, NETWORK, POD_INTERFACE, PublishedAttachment, attachment_of
 from ovnloom.agent.ovs import Switch
 from ovnloom.agent.request import INTERFACE
+from ovnloom.core.base.errors import Invalid, Retry
+from ovnloom.core.base.multimap import Multimap
 from ovnloom.core.desired.host import HostState, OvsMirror, OvsQos, PortExternalId, Unchanged, checked
-from ovnloom.core.errors import Invalid, Retry
 from ovnloom.core.kube.cache import Cache
 from ovnloom.core.kube.kinds import PODS, Pod
+from ovnloom.core.kube.names import DEFAULT_PROVIDER
 from ovnloom.core.kube.resource import Key
-from ovnloom.core.multimap import Multimap
-from ovnloom.core.names import DEFAULT_PROVIDER
-from ovnloom.core.plugins import Plugin, PluginSet
-from ovnloom.core.view import ReaderIndex, ReadKey, View
+from ovnloom.core.plugin_host.plugins import Plugin, PluginSet
+from ovnloom.core.reading.readers import ReaderIndex, ReadKey
+from ovnloom.core.reading.view import View
 
 log = structlog.get_logger()
 

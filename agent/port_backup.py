@@ -15,9 +15,9 @@ import structlog
 
 from ovnloom.agent import netns, ovs, veth
 from ovnloom.agent.pod_ports import PodPorts
+from ovnloom.core.base.wait import Signal
 from ovnloom.core.desired.host import BRIDGE
-from ovnloom.core.names import VENDOR
-from ovnloom.core.wait import Signal
+from ovnloom.core.kube.names import VENDOR
 
 log = structlog.get_logger()
 

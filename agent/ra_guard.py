@@ -18,12 +18,13 @@ from ovnloom.agent.flow_keeper import FlowKeeper
 from ovnloom.agent.ip_object import IpObjects
 from ovnloom.agent.openflow import Flow
 from ovnloom.agent.ovs import Switch
-from ovnloom.core import tenants
-from ovnloom.core.attachments import pod_in_network
 from ovnloom.core.kube import backoff
+from ovnloom.core.kube.attachments import pod_in_network
 from ovnloom.core.kube.cache import Cache
 from ovnloom.core.kube.kinds import Ip, Pod
-from ovnloom.core.names import DEFAULT_PROVIDER, MAY_ROUTE, port_of
+from ovnloom.core.kube.names import DEFAULT_PROVIDER, port_of
+from ovnloom.sdk import tenants
+from ovnloom.sdk.names import MAY_ROUTE
 
 log = structlog.get_logger()
 

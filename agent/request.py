@@ -12,8 +12,8 @@ from typing import Generic, TypeVar
 
 import msgspec
 
-from ovnloom.core.errors import shown
-from ovnloom.core.names import DEFAULT_PROVIDER
+from ovnloom.core.base.errors import shown
+from ovnloom.core.kube.names import DEFAULT_PROVIDER
 
 VERSIONS = ("0.3.0", "0.3.1", "0.4.0", "1.0.0", "1.1.0")
 NEWEST_FOR_ERRORS = "1.0.0"  # of an error whose request named no version

@@ -20,9 +20,9 @@ from pyroute2.netlink.exceptions import NetlinkError
 
 from ovnloom.agent import kernel
 from ovnloom.agent.request import INTERFACE
+from ovnloom.core.base.net import network
 from ovnloom.core.desired.host import MAIN_TABLE, Route
 from ovnloom.core.desired.pod_network import block
-from ovnloom.core.net import network
 
 log = structlog.get_logger()
 

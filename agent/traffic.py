@@ -11,7 +11,7 @@ from typing import Any
 
 from ovnloom.agent import ovs
 from ovnloom.core.desired.host import HostState, OvsMirror, OvsQos, PortExternalId, Unchanged
-from ovnloom.core.names import VENDOR
+from ovnloom.core.kube.names import VENDOR
 
 _OURS = {"vendor": VENDOR}
 _NETEM = "linux-netem"

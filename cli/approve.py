@@ -4,10 +4,10 @@ from __future__ import annotations
 
 import msgspec
 
-from ovnloom.core.errors import ConfigError
+from ovnloom.core.base.errors import ConfigError
 from ovnloom.core.kube.client import MERGE_PATCH, ApiError, Client
 from ovnloom.core.kube.leader import LEASES, Lease
-from ovnloom.core.names import APPROVED, CONTROLLER, HELD_DELETIONS
+from ovnloom.core.kube.names import APPROVED, CONTROLLER, HELD_DELETIONS
 
 
 async def approve(digest: str, *, namespace: str, kubeconfig: str = "") -> str:

@@ -6,7 +6,7 @@ import asyncio
 
 from ovnloom.cli import leader, row_owners
 from ovnloom.cli.local_database import socket_path
-from ovnloom.core.errors import ConfigError
+from ovnloom.core.base.errors import ConfigError
 from ovnloom.core.kube.client import Client
 
 

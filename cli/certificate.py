@@ -11,12 +11,12 @@ from pathlib import Path
 import msgspec
 import structlog
 
-from ovnloom.core.errors import ConfigError
+from ovnloom.core.base.errors import ConfigError
 from ovnloom.core.kube.cache import Cache
 from ovnloom.core.kube.client import ApiError, Client
+from ovnloom.core.kube.names import SIGNER
 from ovnloom.core.kube.reflector import Reflector
 from ovnloom.core.kube.resource import Key, Kind, Object
-from ovnloom.core.names import SIGNER
 from ovnloom.core.process import certificates
 from ovnloom.core.process.certificates import AUTHORITY, PAIR, REQUESTS, SigningRequest
 

@@ -18,8 +18,8 @@ from ovnloom.cli.kubectl_ko.errors import CommandError
 from ovnloom.cli.kubectl_ko.logs import log
 from ovnloom.cli.kubectl_ko.packets import ECHO_PORT, ECHO_SERVER, is_target
 from ovnloom.cli.kubectl_ko.temporary import Task, create, far_apart, temporary_pods
-from ovnloom.core.errors import ConfigError
-from ovnloom.core.names import LOGICAL_ROUTER
+from ovnloom.core.base.errors import ConfigError
+from ovnloom.core.kube.names import LOGICAL_ROUTER
 
 NAME = "connectivity-test"
 POLICY_TIMEOUT = 20.0  # seconds that a policy may take to have effect

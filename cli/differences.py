@@ -10,8 +10,8 @@ from typing import TYPE_CHECKING, Any
 from ovnloom.core.ovn.schema import OWNER_TAG
 
 if TYPE_CHECKING:
+    from ovnloom.cli.plan.plan import Change, Plan
     from ovnloom.core.desired.publish import Write
-    from ovnloom.core.engine.plan import Change, Plan
 
 SIGNS = {"create": "+", "change": "~", "delete": "-"}
 DETAILED = 40  # rows up to which each is shown with its columns

@@ -14,13 +14,13 @@ from typing import TYPE_CHECKING, Annotated, Literal, Optional, TypeVar
 
 import typer
 
-from ovnloom.core.errors import ConfigError
+from ovnloom.core.base.errors import ConfigError
 
 if TYPE_CHECKING:
     from ovnloom.core.config import Config
-    from ovnloom.core.engine.dry_run import DryRun
-    from ovnloom.core.ovn.memory import Database
     from ovnloom.core.ovn.remote import Tls
+    from ovnloom.sdk.simulation.dry_run import DryRun
+    from ovnloom.sdk.simulation.memory import Database
 
 T = TypeVar("T")
 _REMOTE = "unix:PATH, tcp:HOST:PORT or ssl:HOST:PORT, with commas between"
@@ -64,7 +64,7 @@ class Live:
 
     async def northbound(self) -> Database:
         """A copy. Raises ``ConfigError`` if there is none to be had."""
-        from ovnloom.core.engine.dry_run import load_database
+        from ovnloom.sdk.simulation.dry_run import load_database
 
         remote(self.nb, "--nb")
         async with _within(ANSWER, f"the northbound database at {self.nb} does not answer"):
@@ -75,12 +75,12 @@ class Live:
 
         Raises ``ConfigError`` for what is wrong or does not answer.
         """
-        from ovnloom.core import plugins
-        from ovnloom.core.engine.dry_run import DryRun
         from ovnloom.core.kube import crds
         from ovnloom.core.kube.client import Client
+        from ovnloom.core.plugin_host import loading, plugins
+        from ovnloom.sdk.simulation.dry_run import DryRun
 
-        enabled = plugins.load(plugins.CONTROLLER, settings)
+        enabled = loading.load(plugins.CONTROLLER, settings)
         kinds = enabled.kinds
         async with Client.load(self.kubeconfig) as client:
             async with _within(ANSWER, "the API server does not answer"):

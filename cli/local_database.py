@@ -13,7 +13,7 @@ from typing import Any
 
 import structlog
 
-from ovnloom.core.errors import ConfigError
+from ovnloom.core.base.errors import ConfigError
 from ovnloom.core.ovn.jsonrpc import BadMessage
 from ovnloom.core.ovn.monitor import Tables
 from ovnloom.core.ovn.remote import messages, send

@@ -15,8 +15,8 @@ import typer
 from ovnloom.cli.late_certificates import read_late
 from ovnloom.cli.live import ConfigFile, Live, Nb, Output, Sb, TlsDir, certificates
 from ovnloom.cli.plugin_commands import PluginCommands, without_rich
-from ovnloom.core.errors import ConfigError
-from ovnloom.core.process.program import BindLocalIp, Kubeconfig, LogLevel, SecureServing, own_addresses, run_until_signal
+from ovnloom.core.base.errors import ConfigError
+from ovnloom.sdk.program import BindLocalIp, Kubeconfig, LogLevel, SecureServing, own_addresses, run_until_signal
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
@@ -71,7 +71,7 @@ def api_error(error: Exception) -> str:
 
 def _print_version(wanted: bool) -> None:
     if wanted:
-        from ovnloom.core.version import version
+        from ovnloom.core.base.version import version
 
         print(f"ovnloom {version()}")
         raise typer.Exit
@@ -112,13 +112,13 @@ def controller(
 ) -> None:
     """kube-ovn-controller: makes the northbound database follow the Kubernetes API."""
     _save_memory()
-    from ovnloom.core import plugins
-    from ovnloom.core.process import certificate_times
+    from ovnloom.cli import certificate_times
+    from ovnloom.core.plugin_host import loading, plugins
     from ovnloom.core.process.admission import Listener
     from ovnloom.core.process.controller import Controller, Options
 
     settings = _settings(config, log_level)
-    enabled = plugins.load(plugins.CONTROLLER, settings)
+    enabled = loading.load(plugins.CONTROLLER, settings)
     enabled.log_unmarked_hooks()
     addresses = own_addresses(bind_local_ip)
     listener = Listener(webhook_port, f"{webhook}/tls.crt", f"{webhook}/tls.key", addresses, webhook_private) if webhook else None
@@ -161,7 +161,7 @@ def agent(
     """kube-ovn-cni: makes this node's kernel and switch follow, and serves the CNI."""
     _save_memory()
     from ovnloom.agent import main as daemon
-    from ovnloom.core.process import certificate_times
+    from ovnloom.cli import certificate_times
 
     settings = _settings(config, log_level)
     if not node:
@@ -306,7 +306,7 @@ def explain(
     output: Output = "text",
 ) -> None:
     """Shows how far an object has got, what blocks it, and how to fix it. Exits with 1 if something is wrong."""
-    from ovnloom.cli import explain as command
+    from ovnloom.cli.explain import command
 
     report = asyncio.run(command.explain(Live(nb, sb, kubeconfig, tls, config), what))
     print(command.as_json(report) if output == "json" else command.as_text(report))
@@ -361,7 +361,7 @@ def show(
 
 
 def _addresses(live: Live, output: str, *, subnet: str = "", address: str = "") -> None:
-    from ovnloom.cli import ipam as command
+    from ovnloom.cli.ipam import command
 
     audited = asyncio.run(command.audit(live, subnet=subnet, address=address))
     print(command.as_json(audited) if output == "json" else command.as_text(audited))
@@ -384,7 +384,7 @@ def plan(
 
     Without manifests: what is pending. With OVNLOOM_CONFIG set, another --config is compared with that one.
     """
-    from ovnloom.cli import plan as command
+    from ovnloom.cli.plan import command
 
     manifests = command.read(file or [])
     in_force, replacement = command.configurations(config)
@@ -479,8 +479,9 @@ def installed_crds() -> Iterator[str]:
     """Those of a plugin that cannot be imported are left out, and standard error says so."""
     from importlib.metadata import entry_points
 
-    from ovnloom.core.definitions import crds_of
-    from ovnloom.core.plugins import CONTROLLER, class_of
+    from ovnloom.cli.definitions import crds_of
+    from ovnloom.core.plugin_host.loading import class_of
+    from ovnloom.core.plugin_host.plugins import CONTROLLER
 
     for entry in sorted(entry_points(group=CONTROLLER), key=lambda entry: entry.name):
         try:
@@ -490,7 +491,7 @@ def installed_crds() -> Iterator[str]:
 
 
 def _text_of(file: str) -> str:
-    from ovnloom.core.documents import BadDocument, text
+    from ovnloom.core.base.documents import BadDocument, text
 
     try:
         content = sys.stdin.buffer.read() if file == "-" else Path(file).read_bytes()

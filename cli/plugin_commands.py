@@ -13,8 +13,8 @@ from typing import Any
 import typer
 from typer.core import TyperGroup
 
-from ovnloom.core.errors import ConfigError
-from ovnloom.core.process.program import commands_of
+from ovnloom.core.base.errors import ConfigError
+from ovnloom.sdk.program import commands_of
 
 
 class PluginCommands(TyperGroup):
@@ -36,7 +36,7 @@ def of_plugin(name: str) -> Any:
     path = os.environ.get("OVNLOOM_CONFIG")
     try:
         with without_rich():
-            from ovnloom.core.plugins import load_alone
+            from ovnloom.core.plugin_host.loading import load_alone
 
             enabled = load_alone(name, config.load(Path(path) if path else None))
             told = next(enabled.fan_out("commands"), None)

@@ -17,11 +17,12 @@ from zlib import crc32
 import typer
 
 from ovnloom.core import config as configuration
+from ovnloom.core.base.documents import BadDocument, documents, read
+from ovnloom.core.base.errors import ConfigError
 from ovnloom.core.config import Config
-from ovnloom.core.documents import BadDocument, documents, read
-from ovnloom.core.errors import ConfigError
-from ovnloom.core.packages import first_of_each_name
-from ovnloom.core.plugins import AGENT, CONTROLLER, PluginSet, class_of, load
+from ovnloom.core.plugin_host.loading import class_of, load
+from ovnloom.core.plugin_host.packages import first_of_each_name
+from ovnloom.core.plugin_host.plugins import AGENT, CONTROLLER, PluginSet
 
 app = typer.Typer(add_completion=False, pretty_exceptions_enable=False)
 
@@ -152,7 +153,7 @@ def forgotten_agents(enabled: Mapping[str, Mapping[str, EntryPoint]]) -> Iterato
 @app.command()
 def values(name: Annotated[str, typer.Argument(help="Of an installed plugin.")]) -> None:
     """Prints what the chart has to know of a plugin of yours: its package, its kinds, and what the controller may do with them."""
-    from ovnloom.core import definitions  # here: few commands need all that it imports
+    from ovnloom.cli import definitions  # here: few commands need all that it imports
 
     installed = entries()
     if name not in installed:

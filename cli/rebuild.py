@@ -16,11 +16,11 @@ from collections.abc import Callable, Iterable
 from typing import TYPE_CHECKING
 
 from ovnloom.cli import differences
-from ovnloom.core.engine.plan import Plan, plan_changes
-from ovnloom.core.errors import ConfigError
+from ovnloom.cli.plan.plan import Plan, plan_changes
+from ovnloom.cli.takeover import leading
+from ovnloom.core.base.errors import ConfigError
 from ovnloom.core.kube.client import ApiError, Client
-from ovnloom.core.kube.takeover import leading
-from ovnloom.core.names import CONTROLLER
+from ovnloom.core.kube.names import CONTROLLER
 from ovnloom.core.ovn.committer import CommitStatus, UnitResult
 from ovnloom.core.ovn.session import Session
 from ovnloom.core.process.controller import LOCK

@@ -16,7 +16,7 @@ from pathlib import Path
 import msgspec
 import structlog
 
-from ovnloom.core.errors import ConfigError
+from ovnloom.core.base.errors import ConfigError
 from ovnloom.core.kube.cache import Cache
 from ovnloom.core.kube.client import MERGE_PATCH, ApiError, Client
 from ovnloom.core.kube.reflector import Reflector

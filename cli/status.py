@@ -6,18 +6,18 @@ import json
 from collections.abc import Iterator
 from dataclasses import asdict
 
-from ovnloom.cli.explain import table
+from ovnloom.cli.explain.collect import Sources
+from ovnloom.cli.explain.command import table
+from ovnloom.cli.explain.installation import Component, Installation, installation, with_unready_objects
 from ovnloom.cli.live import Live, certificates
-from ovnloom.core.engine.batch import WAITING
-from ovnloom.core.engine.dry_run import messages_by_object
-from ovnloom.core.explain.collect import Sources
-from ovnloom.core.explain.installation import Component, Installation, installation, with_unready_objects
+from ovnloom.core.base.version import version
 from ovnloom.core.kube.client import Client
-from ovnloom.core.ovn.memory import Database
+from ovnloom.core.kube.failure import WAITING
+from ovnloom.core.plugin_host.unsupported import NOT_SUPPORTED
 from ovnloom.core.process import log
-from ovnloom.core.tenants import STRICT, TRUSTING, answer
-from ovnloom.core.unsupported import NOT_SUPPORTED
-from ovnloom.core.version import version
+from ovnloom.sdk.simulation.dry_run import messages_by_object
+from ovnloom.sdk.simulation.memory import Database
+from ovnloom.sdk.tenants import STRICT, TRUSTING, answer
 
 PROBLEMS_SHOWN = 15
 MODES = {

@@ -18,8 +18,8 @@ from typing import Any, Literal, TypeVar
 from pydantic import BaseModel, ConfigDict, ValidationError
 from pydantic.alias_generators import to_camel
 
-from ovnloom.core.documents import BadDocument, documents, read
-from ovnloom.core.errors import ConfigError
+from ovnloom.core.base.documents import BadDocument, documents, read
+from ovnloom.core.base.errors import ConfigError
 
 
 class Settings(BaseModel):
@@ -65,6 +65,7 @@ class Config(Settings):
         *("qos", "mirror", "ippool", "vip", "dhcp", "gateway", "underlay", "nat", "vpcnode", "loadbalancer", "vpcdns"),
         *("natgateway", "egressgateway"),
     )
+    trace_hooks: tuple[str, ...] = ()
 
     def sections(self) -> dict[str, dict[str, Any]]:
         """Plugin name -> its section, in order. Raises ``ConfigError`` for a plugin named twice."""

@@ -21,9 +21,9 @@ from typing import Any
 
 import yaml
 
-from ovnloom.core import definitions
-from ovnloom.core.kube.schema import crd as definition_of
-from ovnloom.core.plugins import Plugin
+from ovnloom.cli import definitions
+from ovnloom.core.kube.crd_manifest import crd as definition_of
+from ovnloom.core.plugin_host.plugins import Plugin
 
 ROOT = Path(__file__).resolve().parent.parent
 TEMPLATES = ROOT / "deploy" / "chart" / "templates"

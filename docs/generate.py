@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
-"""Writes the reference: ``hooks.md`` and ``sdk.md`` from the docstrings of ``ovnloom.sdk``, ``values.md`` from the chart, and the router
-policies in ``routing.md`` from what plugins reserve.
+"""Writes the reference: ``sdk.md`` and ``sdk-advanced.md`` from the docstrings of ``ovnloom.sdk``, ``values.md`` from the chart, the
+signatures in ``hooks.md``, and the router policies in ``routing.md`` from what plugins reserve.
 
 docs/generate.py           write
 docs/generate.py --check   exit 1 and name what is not current
@@ -15,6 +15,7 @@ import sys
 import textwrap
 from collections.abc import Iterator, Mapping
 from enum import Enum
+from functools import cache, partial
 from importlib import import_module
 from itertools import chain
 from pathlib import Path
@@ -28,14 +29,14 @@ import chart_values  # noqa: E402  # as above
 import msgspec  # noqa: E402
 
 from ovnloom.core import hooks  # noqa: E402
-from ovnloom.core.cluster import Cluster  # noqa: E402
+from ovnloom.core.kube.cluster import Cluster  # noqa: E402
 from ovnloom.core.kube.fields import Field  # noqa: E402
 from ovnloom.core.kube.resource import Kind, Object  # noqa: E402
 from ovnloom.core.ovn import schema  # noqa: E402
 from ovnloom.sdk import controller  # noqa: E402
 
 HEADER = "<!-- Written by docs/generate.py from docstrings: change them there. -->\n\n"
-SIDES: tuple[tuple[str, type], ...] = (("In the controller", hooks.ControllerHooks), ("On each node", hooks.AgentHooks))
+
 
 # What ``ovnloom.sdk`` has, in the order in which somebody needs it.
 TOPICS: Mapping[str, tuple[str, ...]] = {
@@ -93,6 +94,13 @@ TOPICS: Mapping[str, tuple[str, ...]] = {
     "Metrics": ("Metric", "GaugeMetricFamily", "CounterMetricFamily"),
     "Workers": ("Worker", "WorkerContext", "delay"),
 }
+# On the first page of the reference. The second has all other names.
+EVERYDAY = {
+    *("Plugin", "Settings", "Kind", "Object", "Metadata", "Fields", "Status", "Key", "key_of", "Crd", "Field", "field_errors", "View"),
+    *("PODS", "Pod", "NODES", "Node", "NAMESPACES", "Namespace", "SUBNETS", "Subnet", "AddressLease"),
+    *("Row", "RowKey", "MapEntries", "SetElement", "reserve_priority", "Annotations", "Labels", "Finalizer", "ManagedObject", "condition"),
+    *("Invalid", "Warn", "NotYet", "shown", "WorkerContext"),
+}
 MODULES = {
     "Tests: `ovnloom.sdk.testing`": "testing",
     "The nodes' side: `ovnloom.sdk.node`": "node",
@@ -116,8 +124,8 @@ MODULES = {
 
 
 def markdown(docstring: str | None) -> str:
-    """Our docstrings are Markdown but for doubled backticks and the version."""
-    text = re.sub(r"\n*\.\. versionadded:: \S+", "", inspect.cleandoc(docstring or ""))
+    """Our docstrings are Markdown but for doubled backticks."""
+    text = inspect.cleandoc(docstring or "")
     parts = re.split(r"(?ms)(^```python\n.*?^```$)", text)
     return "".join(part if part.startswith("```python") else part.replace("``", "`") for part in parts).strip()
 
@@ -257,19 +265,7 @@ def plain(value: Any) -> str:
 
 
 def public(module: Any) -> dict[str, Any]:
-    """What a module of the sdk offers: what it lists, or else what the module defines that it shows."""
-    listed = set(getattr(module, "__all__", ()))
-    found = {name: value for name, value in vars(module).items() if name in listed}
-    shown = getattr(import_module(f"ovnloom.core.{module.__name__.rpartition('.')[2]}"), "__dict__", {}) if starred(module) else {}
-    for name, value in shown.items():
-        defined = getattr(value, "__module__", shown["__name__"]) == shown["__name__"] and not inspect.ismodule(value)
-        if name in vars(module) and defined and not name.startswith("_") and name not in ("TYPE_CHECKING", "annotations"):
-            found[name] = value
-    return found
-
-
-def starred(module: Any) -> bool:
-    return "import *" in inspect.getsource(module)
+    return {name: value for name, value in vars(module).items() if name in module.__all__}
 
 
 def topic(title: str, introduction: str, found: Mapping[str, Any]) -> str:
@@ -279,27 +275,36 @@ def topic(title: str, introduction: str, found: Mapping[str, Any]) -> str:
 
 
 def hooks_page() -> str:
-    parts = [HEADER + "# The hooks\n", f"{markdown(hooks.__doc__)}\n"]
-    for title, side in SIDES:
-        names = [name for name in vars(side) if name[0] != "_" and name not in hooks.OLDER_NAMES]
-        parts.append(f"{title}: {' · '.join(f'[{name}](#{name})' for name in names)}\n")
-    for _, side in SIDES:
-        for name, function in vars(side).items():
-            if name[0] != "_" and name not in hooks.OLDER_NAMES and f"\n## {name}\n" not in "".join(parts):  # both sides may have one
-                parts.append(f"## {name}\n\n`{call(name, source(function))}`\n\n{markdown(function.__doc__)}\n")  # type: ignore[arg-type]
-    return "\n".join(parts)
+    """The page as it is, with the signature of each hook."""
+    functions = {**vars(hooks.ControllerHooks), **vars(hooks.AgentHooks)}
+
+    def signature(heading: re.Match[str]) -> str:
+        return f"## {heading[1]}\n\n`{call(heading[1], source(functions[heading[1]]))}`"  # type: ignore[arg-type]
+
+    return re.sub(r"(?m)^## (\w+)\n\n`.*`", signature, (DOCS / "hooks.md").read_text())
 
 
-def sdk_page() -> str:
+def sdk_page(name: str) -> str:
+    """A link to a heading of the other page gets that page's name."""
+    pages = sdk_pages()
+    homes = {heading.lower(): page for page, text in pages.items() if page != name for heading in re.findall(r"(?m)^### (\w+)$", text)}
+    return re.sub(r"\]\(#(\w+)\)", lambda link: f"]({homes.get(link[1], '')}#{link[1]})", pages[name])
+
+
+@cache
+def sdk_pages() -> dict[str, str]:
     from ovnloom import sdk
 
-    parts = [HEADER + f"# ovnloom.sdk\n\n{markdown(sdk.__doc__)}\n"]
+    first = [HEADER + f"# ovnloom.sdk\n\n{markdown(sdk.__doc__)}\n"]
+    parts = [HEADER + "# ovnloom.sdk: advanced\n\nAll names beyond the [everyday ones](sdk.md), and the submodules.\n"]
     kinds = {name: value for name in controller.__all__ if isinstance(value := getattr(controller, name), Kind)}
     for title, names in TOPICS.items():
         found = {name: getattr(controller, name) for name in names}
         if title == "Objects of Kubernetes":
             found |= kinds | {kind.struct.__name__: kind.struct for kind in kinds.values()}
-        parts.append(topic(title, "", found))
+        for page in (first, parts):
+            if some := {name: value for name, value in found.items() if (name in EVERYDAY) == (page is first)}:
+                page.append(topic(title, "", some))
         if title == "Rows in OVN":
             parts += [priorities(), tables()]
     for title, name in MODULES.items():
@@ -308,8 +313,9 @@ def sdk_page() -> str:
         again = [f"`{one}`" for one in found if one in controller.__all__ and found[one] is getattr(controller, one)]
         more = f" It also has {', '.join(again)} of `ovnloom.sdk`." if again else ""
         text = f"{markdown(module.__doc__)}{more}\n"
-        parts.append(topic(title, text, {one: value for one, value in found.items() if f"`{one}`" not in again}))
-    return "\n".join(parts)
+        page = first if name == "testing" else parts
+        page.append(topic(title, text, {one: value for one, value in found.items() if f"`{one}`" not in again}))
+    return {"sdk.md": "\n".join(first), "sdk-advanced.md": "\n".join(parts)}
 
 
 def attributes(struct: type, path: str) -> Iterator[str]:
@@ -364,11 +370,16 @@ def routing_page() -> str:
     return re.sub(r"(?m)(^\| policy \|.*\n)+", lambda _: lines, (DOCS / "routing.md").read_text(), count=1)
 
 
-PAGES = {"hooks.md": hooks_page, "sdk.md": sdk_page, "values.md": chart_values.page, "routing.md": routing_page}
+PAGES = {
+    "hooks.md": hooks_page,
+    **{name: partial(sdk_page, name) for name in ("sdk.md", "sdk-advanced.md")},
+    "values.md": chart_values.page,
+    "routing.md": routing_page,
+}
 
 
 def main() -> int:
-    stale = {name: text for name, page in PAGES.items() if not (DOCS / name).exists() or (text := page()) != (DOCS / name).read_text()}
+    stale = [name for name, page in PAGES.items() if not (DOCS / name).exists() or page() != (DOCS / name).read_text()]
     if "--check" in sys.argv[1:]:
         print(*(f"docs/{name} is not current: run docs/generate.py" for name in stale), sep="\n", end="\n" if stale else "")
         return 1 if stale else 0

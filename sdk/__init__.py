@@ -2,6 +2,7 @@
 
 Values for the nodes' side are in ``ovnloom.sdk.node``, a cluster for tests is in ``ovnloom.sdk.testing``. [hooks.md](hooks.md) has the
 hooks, with an example for each, and [plugins.md](plugins.md) leads from an empty folder to a plugin in a cluster.
+This page has the names that most plugins need; [sdk-advanced.md](sdk-advanced.md) has the rest.
 
 | word | meaning |
 |---|---|

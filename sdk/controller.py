@@ -3,9 +3,11 @@
 from prometheus_client import Metric
 from prometheus_client.core import CounterMetricFamily, GaugeMetricFamily
 
-from ovnloom.core.cluster import Cluster
+from ovnloom.core.base.errors import ConfigError, Invalid, NotYet, Retry, Warn, Wrong, shown
+from ovnloom.core.base.limits import Limit, register_limit
+from ovnloom.core.base.renamed import keep_older_names
 from ovnloom.core.config import ClusterConfig, Settings
-from ovnloom.core.desired.ip_object import ip_object, recorded_ip_object, with_recorded_addresses
+from ovnloom.core.desired.hop import Arrival, Hop
 from ovnloom.core.desired.values import (
     AddressLease,
     AddressPool,
@@ -16,20 +18,17 @@ from ovnloom.core.desired.values import (
     Labels,
     ManagedObject,
     MapEntries,
-    ParentColumn,
     Row,
-    RowKey,
     SetElement,
     SpecDefault,
     SubnetAddresses,
     Tombstone,
-    Value,
 )
-from ovnloom.core.errors import ConfigError, Invalid, NotYet, Retry, Warn, Wrong, shown
 from ovnloom.core.hooks import hookimpl
 from ovnloom.core.ipam.allocator import AddressUsage
 from ovnloom.core.kube.backoff import delay
-from ovnloom.core.kube.fields import CelRule, Field, field_errors
+from ovnloom.core.kube.cluster import Cluster
+from ovnloom.core.kube.fields import CelRule, Field
 from ovnloom.core.kube.kinds import (
     CONDITIONED_NODES,
     IPS,
@@ -55,31 +54,23 @@ from ovnloom.core.kube.kinds import (
     VpcSpec,
     readable,
 )
+from ovnloom.core.kube.pod_config import POD_CONFIGS, PodConfig
 from ovnloom.core.kube.resource import Fields, Key, Kind, Metadata, Object, Status, key_of, kind_id, older_first
 from ovnloom.core.kube.schema import READY, Conditions, Crd, LabelSelector
-from ovnloom.core.limits import Limit, register_limit
+from ovnloom.core.kube.status import IN_PART, condition
+from ovnloom.core.kube.validation import field_errors
+from ovnloom.core.ovn.keys import ParentColumn, RowKey, Value
 from ovnloom.core.ovn.reserved import reserve_priority
 from ovnloom.core.ovn.schema import ParentTable, Table
-from ovnloom.core.pod_config import (
-    POD_CONFIGS,
-    ExtraInterface,
-    PodConfig,
-    config_of,
-    interface_provider,
-    is_forwarding,
-    pod_config,
-    why_no_pod_config,
-)
-from ovnloom.core.process.workers import Worker, WorkerContext
-from ovnloom.core.status import IN_PART, condition
-from ovnloom.core.trace.hop import Arrival, Hop
-from ovnloom.core.trace.match import match_problems
-from ovnloom.core.unsupported import IGNORE, REFUSE, SUPPORTED, FieldRule, FieldRules, UnsupportedFields
-from ovnloom.core.view import Stale, View
+from ovnloom.core.plugin_host.unsupported import IGNORE, REFUSE, SUPPORTED, FieldRule, FieldRules, UnsupportedFields
+from ovnloom.core.reading.contexts import Worker, WorkerContext
+from ovnloom.core.reading.objects import Stale
+from ovnloom.core.reading.view import View
+from ovnloom.sdk.ip_objects import ip_object, recorded_ip_object, with_recorded_addresses
+from ovnloom.sdk.match import match_problems
 from ovnloom.sdk.plugin import Plugin
+from ovnloom.sdk.pod_configs import ExtraInterface, config_of, interface_provider, is_forwarding, pod_config, why_no_pod_config
 from ovnloom.sdk.services import SERVICES, Service
-
-why_not_configure = why_no_pod_config  # the older name
 
 __all__ = [
     "CONDITIONED_NODES",
@@ -189,3 +180,5 @@ __all__ = [
     "why_no_pod_config",
     "with_recorded_addresses",
 ]
+
+keep_older_names(__name__, why_not_configure="why_no_pod_config")

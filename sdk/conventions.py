@@ -25,14 +25,15 @@ from urllib.parse import unquote, urlsplit
 import msgspec
 import yaml
 
-from ovnloom.core import plugins
+from ovnloom.core.base.errors import ConfigError
 from ovnloom.core.config import Config, Settings
-from ovnloom.core.desired.values import MapEntries, RowKey, SetElement
-from ovnloom.core.errors import ConfigError
+from ovnloom.core.desired.values import MapEntries, SetElement
 from ovnloom.core.kube.resource import Kind, Object
+from ovnloom.core.ovn.keys import RowKey
 from ovnloom.core.ovn.ops import Op
-from ovnloom.core.testing import FakeCluster, node, pod
+from ovnloom.core.plugin_host import loading, plugins
 from ovnloom.sdk import readme
+from ovnloom.sdk.testing import FakeCluster, node, pod
 
 SECTIONS = ("What it does", "Example", "Rows", "Configuration", "Errors")
 
@@ -47,7 +48,7 @@ class Installed:
     @cached_property
     def sides(self) -> dict[str, type[plugins.Plugin]]:
         """Raises ``ConfigError`` if one cannot be imported or is no plugin."""
-        return {group: plugins.class_of(entry) for group, entry in self.entries.items()}
+        return {group: loading.class_of(entry) for group, entry in self.entries.items()}
 
     @property
     def controller(self) -> type[plugins.Plugin] | None:
@@ -93,7 +94,7 @@ class Installed:
         names = [name for name in Config().plugins if isinstance(name, str)]
         for name in _required(self.name):
             names += [] if name in names else [name]
-        return plugins.load(plugins.CONTROLLER, Config(plugins=tuple(names))).plugins
+        return loading.load(plugins.CONTROLLER, Config(plugins=tuple(names))).plugins
 
     def cluster(self, *objects: Mapping[str, Any]) -> FakeCluster:
         """A cluster with the node ``n1`` and *objects*."""

@@ -13,14 +13,16 @@ from typing import NamedTuple
 
 import msgspec
 
-from ovnloom.core import net
+from ovnloom.core.base import net
 from ovnloom.core.config import ClusterConfig
-from ovnloom.core.desired.values import MapEntries, RowKey
+from ovnloom.core.desired.values import MapEntries
 from ovnloom.core.kube.kinds import NODES, PODS, SUBNETS, VPCS, Node, Subnet, Vpc
+from ovnloom.core.kube.names import in_ovn
 from ovnloom.core.kube.resource import Fields, Kind
-from ovnloom.core.names import POD_MTU, USERSPACE_DATAPATH, in_ovn
-from ovnloom.core.view import View
+from ovnloom.core.ovn.keys import RowKey
+from ovnloom.core.reading.view import View
 from ovnloom.sdk.controller import AddressLease
+from ovnloom.sdk.names import POD_MTU, USERSPACE_DATAPATH
 from ovnloom.sdk.routes import RoutedVpcSpec
 from ovnloom.sdk.translated import external_ports
 

@@ -1,5 +1,6 @@
 """What a plugin returns from ``node_state``, ``pod_state``, ``pod_network`` and ``pod_routes``. Core makes it so, and repairs it."""
 
+from ovnloom.core.base.renamed import keep_older_names
 from ovnloom.core.desired.host import (
     BRIDGE,
     CHAINS,
@@ -21,7 +22,6 @@ from ovnloom.core.desired.host import (
     Sysctl,
     TunnelAddress,
 )
-from ovnloom.core.desired.host_rules import drop_tunnel_packets, reflect_bfd, routes_to_pods
 from ovnloom.core.desired.host_uplink import Uplink, UplinkReport
 from ovnloom.core.desired.pod_network import (
     ForEntry,
@@ -35,10 +35,9 @@ from ovnloom.core.desired.pod_network import (
     RateLimit,
     Translation,
 )
-from ovnloom.core.pod_config import InterfaceAddresses
-from ovnloom.core.process.workers import NodeContext, NodeWorker
-
-PodRule = PodRoutingRule  # the older name
+from ovnloom.core.kube.pod_config import InterfaceAddresses
+from ovnloom.core.reading.contexts import NodeContext, NodeWorker
+from ovnloom.sdk.host_rules import drop_tunnel_packets, reflect_bfd, routes_to_pods
 
 __all__ = [
     "BRIDGE",
@@ -79,3 +78,5 @@ __all__ = [
     "reflect_bfd",
     "routes_to_pods",
 ]
+
+keep_older_names(__name__, PodRule="PodRoutingRule")

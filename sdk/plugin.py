@@ -1,6 +1,6 @@
 """The base of every plugin."""
 
-from ovnloom.core import plugins
+from ovnloom.core.plugin_host import plugins
 
 
 class Plugin(plugins.Plugin):

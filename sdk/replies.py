@@ -14,12 +14,13 @@ from collections.abc import Iterable, Iterator
 from typing import Any
 
 from ovnloom.core.config import ClusterConfig
-from ovnloom.core.desired.values import MapEntries, Row, RowKey, Value
+from ovnloom.core.desired.values import MapEntries, Row
 from ovnloom.core.kube.kinds import SUBNETS, Subnet
+from ovnloom.core.kube.names import in_ovn, localnet_port
 from ovnloom.core.kube.resource import key_of
-from ovnloom.core.names import in_ovn, localnet_port
+from ovnloom.core.ovn.keys import RowKey, Value
 from ovnloom.core.ovn.reserved import reserve_priority
-from ovnloom.core.view import View
+from ovnloom.core.reading.view import View
 
 __all__ = ["BY_GATEWAY_POD", "DIRECT", "marked_replies", "marked_requests", "return_paths", "unmarked"]
 

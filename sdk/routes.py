@@ -7,12 +7,13 @@ from collections.abc import Iterator
 import msgspec
 
 from ovnloom.core.config import ClusterConfig
-from ovnloom.core.desired.values import Row, RowKey, Value
+from ovnloom.core.desired.values import Row
 from ovnloom.core.kube.kinds import Subnet, Vpc, VpcSpec
+from ovnloom.core.kube.names import localnet_port
 from ovnloom.core.kube.resource import Fields, Kind
-from ovnloom.core.names import localnet_port
+from ovnloom.core.ovn.keys import RowKey, Value
 from ovnloom.core.ovn.reserved import reserve_priority
-from ovnloom.core.view import View
+from ovnloom.core.reading.view import View
 
 __all__ = [
     "ROUTED_VPCS",

@@ -15,10 +15,11 @@ from hashlib import sha256
 from typing import NamedTuple
 
 from ovnloom.core.config import ClusterConfig
-from ovnloom.core.desired.values import Row, RowKey, SetElement, Tombstone, Value
+from ovnloom.core.desired.values import Row, SetElement, Tombstone
 from ovnloom.core.kube.kinds import VPCS
+from ovnloom.core.ovn.keys import RowKey, Value
 from ovnloom.core.ovn.reserved import reserve_priority
-from ovnloom.core.view import View
+from ovnloom.core.reading.view import View
 
 __all__ = ["ExternalPort", "Guard", "external_ports"]
 

@@ -3,10 +3,11 @@
 from __future__ import annotations
 
 from ovnloom.core.kube.kinds import NODES, Node, Pod, Subnet
+from ovnloom.core.kube.names import CHASSIS, in_ovn
+from ovnloom.core.kube.pod_config import POD_CONFIGS
 from ovnloom.core.kube.resource import Fields, Kind, Object
-from ovnloom.core.names import CHASSIS, in_ovn, report_key
-from ovnloom.core.pod_config import POD_CONFIGS
-from ovnloom.core.view import View
+from ovnloom.core.reading.view import View
+from ovnloom.sdk.names import report_key
 
 __all__ = [
     "DEFAULT_ROUTE",

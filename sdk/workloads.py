@@ -12,8 +12,9 @@ from typing import Any
 
 import msgspec
 
+from ovnloom.core.kube.names import ANNOTATION, LOGICAL_SWITCH
 from ovnloom.core.kube.resource import Fields, Kind, Object
-from ovnloom.core.names import ANNOTATION, COREFILE, COREFILE_DIGEST, FRR_CONFIG, LOGICAL_SWITCH, VNI
+from ovnloom.sdk.names import COREFILE, COREFILE_DIGEST, FRR_CONFIG, VNI
 
 __all__ = ["DEPLOYMENTS", "TEMPLATE_HASH", "Deployment", "Workload", "container_security", "owner_reference", "unprivileged_pod"]
 

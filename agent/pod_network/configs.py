@@ -7,16 +7,17 @@ from collections.abc import Callable
 
 import structlog
 
+from ovnloom.core.base.wait import Signal
 from ovnloom.core.kube import backoff
 from ovnloom.core.kube.cache import Cache
 from ovnloom.core.kube.client import Client
 from ovnloom.core.kube.kinds import Pod
+from ovnloom.core.kube.names import LONGEST_LABEL, pod_port, truncate_with_hash
+from ovnloom.core.kube.pod_config import POD_CONFIGS, PodConfig, PodConfigStatus, status_patch
 from ovnloom.core.kube.reflector import Reflector
 from ovnloom.core.kube.resource import Key, key_of
 from ovnloom.core.kube.writer import Writer, WriteStatus
-from ovnloom.core.names import LONGEST_LABEL, NODE_LABEL, pod_port, truncate_with_hash
-from ovnloom.core.pod_config import POD_CONFIGS, PodConfig, PodConfigStatus, status_patch
-from ovnloom.core.wait import Signal
+from ovnloom.sdk.names import NODE_LABEL
 
 log = structlog.get_logger()
 

@@ -7,13 +7,13 @@ from dataclasses import dataclass
 
 import structlog
 
-from ovnloom.core.attachments import interface_addresses, interfaces_of, selected_networks
+from ovnloom.core.base.errors import Invalid, Retry
 from ovnloom.core.desired.pod_network import Answer, checked_answer
-from ovnloom.core.errors import Invalid, Retry
+from ovnloom.core.kube.attachments import interface_addresses, interfaces_of, selected_networks
 from ovnloom.core.kube.kinds import Pod
-from ovnloom.core.plugins import Plugin, PluginSet
-from ovnloom.core.pod_config import PodConfig, digests
-from ovnloom.core.view import View
+from ovnloom.core.kube.pod_config import PodConfig, digests
+from ovnloom.core.plugin_host.plugins import Plugin, PluginSet
+from ovnloom.core.reading.view import View
 
 log = structlog.get_logger()
 

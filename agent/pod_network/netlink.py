@@ -10,7 +10,7 @@ from collections.abc import Iterator
 
 from ovnloom.agent.uplink.rtnetlink import Device, Message, attribute, attributes
 from ovnloom.agent.uplink.rtnetlink import Netlink as LinkReader
-from ovnloom.core import net
+from ovnloom.core.base import net
 
 NETFILTER = 12  # NETLINK_NETFILTER
 NESTED = 0x8000  # NLA_F_NESTED

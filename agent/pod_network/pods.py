@@ -21,10 +21,11 @@ from ovnloom.agent.pod_network.reconciler import Reconciler
 from ovnloom.agent.pod_ports import PodPorts
 from ovnloom.core.kube.cache import Cache
 from ovnloom.core.kube.kinds import PODS, Pod
+from ovnloom.core.kube.names import CONFIGURED_BY
+from ovnloom.core.kube.pod_config import PodConfig, PodConfigSpec, PodConfigStatus
 from ovnloom.core.kube.resource import Key, key_of
-from ovnloom.core.names import CONFIGURED_BY
-from ovnloom.core.pod_config import PodConfig, PodConfigSpec, PodConfigStatus
-from ovnloom.core.view import ReadKey, View
+from ovnloom.core.reading.readers import ReadKey
+from ovnloom.core.reading.view import View
 
 log = structlog.get_logger()
 

@@ -15,8 +15,8 @@ from ovnloom.agent.pod_network import notifications
 from ovnloom.agent.pod_network.desired import DesiredState, DesiredStateUnknown
 from ovnloom.agent.pod_network.namespace import PodNamespace
 from ovnloom.agent.uplink.carrier import Carriers
+from ovnloom.core.base.wait import Signal
 from ovnloom.core.kube import backoff
-from ovnloom.core.wait import Signal
 
 log = structlog.get_logger()
 

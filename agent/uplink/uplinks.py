@@ -24,8 +24,8 @@ from ovnloom.agent.uplink.refusal import Refused
 from ovnloom.agent.uplink.rtnetlink import Device, Netlink
 from ovnloom.agent.uplink.takeover import Takeover, Unreachable, bridge_and_port_names, trunks
 from ovnloom.agent.uplink.watch import Watch
+from ovnloom.core.base.wait import Signal
 from ovnloom.core.desired.host_uplink import Uplink, UplinkReport
-from ovnloom.core.wait import Signal
 
 log = structlog.get_logger()
 

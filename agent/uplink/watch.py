@@ -8,7 +8,7 @@ import struct
 
 from ovnloom.agent.uplink import configuration
 from ovnloom.agent.uplink.rtnetlink import DELETE_ADDRESS, DELETE_ROUTE, NEW_ADDRESS, NEW_ROUTE
-from ovnloom.core.wait import Signal
+from ovnloom.core.base.wait import Signal
 
 # rtnetlink(7): RTMGRP_LINK, RTMGRP_IPV4_IFADDR, RTMGRP_IPV4_ROUTE, RTMGRP_IPV6_IFADDR, RTMGRP_IPV6_ROUTE
 _GROUPS = 0x1 | 0x10 | 0x40 | 0x100 | 0x400

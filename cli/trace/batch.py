@@ -9,7 +9,7 @@ import msgspec
 from ovnloom.cli.trace import report
 from ovnloom.cli.trace.comparison import Tracer
 from ovnloom.cli.trace.ends import TraceRequest
-from ovnloom.core.errors import Invalid
+from ovnloom.core.base.errors import Invalid
 
 
 def answers(tracer: Tracer, lines: Iterable[str]) -> Iterator[str]:

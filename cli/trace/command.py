@@ -9,16 +9,16 @@ from typing import TYPE_CHECKING, cast
 from ovnloom.cli.live import Live, certificates, remote
 from ovnloom.cli.trace.comparison import TraceComparison, Tracer
 from ovnloom.cli.trace.ends import TraceRequest
+from ovnloom.cli.trace.live import HINT, Database, TraceFailed
+from ovnloom.cli.trace.network import Cause, LogicalNetwork
 from ovnloom.cli.trace.question import Resolver
-from ovnloom.core.errors import Invalid
-from ovnloom.core.trace.hop import Arrival, Hop
-from ovnloom.core.trace.live import HINT, Database, TraceFailed
-from ovnloom.core.trace.network import Cause, LogicalNetwork
+from ovnloom.core.base.errors import Invalid
+from ovnloom.core.desired.hop import Arrival, Hop
 
 if TYPE_CHECKING:
-    from ovnloom.core.desired.values import RowKey
-    from ovnloom.core.engine.dry_run import DryRun
+    from ovnloom.core.ovn.keys import RowKey
     from ovnloom.core.ovn.replica import Replica
+    from ovnloom.sdk.simulation.dry_run import DryRun
 
 __all__ = ["TraceRequest"]
 

@@ -9,15 +9,15 @@ from itertools import zip_longest
 
 from msgspec import structs
 
+from ovnloom.cli.trace import flows, live
 from ovnloom.cli.trace.ends import TraceRequest
+from ovnloom.cli.trace.flows import Answer, Probe
 from ovnloom.cli.trace.journey import AskPlugins, Choice, Journey, Outcome, Passage, alternatives, travel
+from ovnloom.cli.trace.live import Binding, Database, TraceResult
+from ovnloom.cli.trace.network import Cause, LogicalNetwork, Socket, read_socket, socket
 from ovnloom.cli.trace.question import ON_GATEWAY, Resolver
-from ovnloom.core.trace import flows, live
-from ovnloom.core.trace.flows import Answer, Probe
-from ovnloom.core.trace.hop import Hop
-from ovnloom.core.trace.live import Binding, Database, TraceResult
-from ovnloom.core.trace.network import Cause, LogicalNetwork, Socket, read_socket, socket
-from ovnloom.core.trace.walk import HOST_MAC, Packet, PacketPath, Step, Verdict, follow
+from ovnloom.cli.trace.walk import HOST_MAC, Packet, PacketPath, Step, Verdict, follow
+from ovnloom.core.desired.hop import Hop
 
 
 @dataclass(slots=True)

@@ -7,9 +7,9 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from typing import TypeAlias
 
-from ovnloom.core import net
-from ovnloom.core.errors import Invalid, shown
-from ovnloom.core.net import Address
+from ovnloom.core.base import net
+from ovnloom.core.base.errors import Invalid, shown
+from ovnloom.core.base.net import Address
 
 PROTOCOLS = ("tcp", "udp", "sctp", "icmp")
 LAST_PORT = 65535

@@ -12,15 +12,15 @@ from typing import NamedTuple, TypeAlias
 
 from msgspec.structs import replace
 
+from ovnloom.cli.trace.conntrack import Connections, Flow, State, Zone
+from ovnloom.cli.trace.host import NIC
 from ovnloom.cli.trace.kernel import Kernel
+from ovnloom.cli.trace.network import Port, Socket, Switch
 from ovnloom.cli.trace.question import Question, Resolver
-from ovnloom.core.errors import Invalid
-from ovnloom.core.net import Address
-from ovnloom.core.trace.conntrack import Connections, Flow, State, Zone
-from ovnloom.core.trace.hop import Arrival, Hop
-from ovnloom.core.trace.host import NIC
-from ovnloom.core.trace.network import Port, Socket, Switch
-from ovnloom.core.trace.walk import TTL, Packet, PacketPath, Verdict, follow
+from ovnloom.cli.trace.walk import TTL, Packet, PacketPath, Verdict, follow
+from ovnloom.core.base.errors import Invalid
+from ovnloom.core.base.net import Address
+from ovnloom.core.desired.hop import Arrival, Hop
 
 MAX_LEGS = 24  # who has more goes round in circles
 MAX_TURNS = 16  # of the choices among endpoints and next hops that are tried

@@ -6,14 +6,14 @@ from collections.abc import Callable
 from dataclasses import replace
 from typing import NamedTuple
 
+from ovnloom.cli.trace.conntrack import Connections, Flow, State, Zone
+from ovnloom.cli.trace.host import NIC, WayOut
+from ovnloom.cli.trace.network import socket
+from ovnloom.cli.trace.nft import Action, Passing
 from ovnloom.cli.trace.question import Resolver
-from ovnloom.core import net
-from ovnloom.core.names import CIDR, IP_ADDRESS
-from ovnloom.core.trace.conntrack import Connections, Flow, State, Zone
-from ovnloom.core.trace.hop import Arrival, Hop
-from ovnloom.core.trace.host import NIC, WayOut
-from ovnloom.core.trace.network import socket
-from ovnloom.core.trace.nft import Action, Passing
+from ovnloom.core.base import net
+from ovnloom.core.desired.hop import Arrival, Hop
+from ovnloom.core.kube.names import CIDR, IP_ADDRESS
 
 ANY_ADDRESS = ("", "0.0.0.0", "::")  # as hostIP
 

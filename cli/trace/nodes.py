@@ -6,17 +6,19 @@ from collections.abc import Iterator, Mapping
 from functools import cache, cached_property
 from typing import Any
 
-from ovnloom.core import net, plugins
-from ovnloom.core.attachments import interfaces_of
+from ovnloom.cli.trace.host import Host
+from ovnloom.core.base import net
 from ovnloom.core.config import Config
 from ovnloom.core.desired.host import Route
+from ovnloom.core.kube.attachments import interfaces_of
 from ovnloom.core.kube.cache import Cache
 from ovnloom.core.kube.kinds import NODES, PODS, Node, Pod
+from ovnloom.core.kube.names import in_ovn, port_of
 from ovnloom.core.kube.resource import Object
-from ovnloom.core.names import in_ovn, port_of
-from ovnloom.core.plugins import PluginSet, about_attachment
-from ovnloom.core.trace.host import Host
-from ovnloom.core.view import NotWatched, OwnStructs, View
+from ovnloom.core.plugin_host import loading, plugins
+from ovnloom.core.plugin_host.plugins import PluginSet, about_attachment
+from ovnloom.core.reading.objects import NotWatched
+from ovnloom.core.reading.view import OwnStructs, View
 
 
 class Nodes:
@@ -29,7 +31,7 @@ class Nodes:
 
     @cached_property
     def _plugins(self) -> PluginSet:
-        return plugins.load(plugins.AGENT, self._config) if self._config else _default_plugins()
+        return loading.load(plugins.AGENT, self._config) if self._config else _default_plugins()
 
     def host(self, name: str) -> Host:
         if name not in self._hosts:
@@ -67,4 +69,4 @@ class Nodes:
 
 @cache
 def _default_plugins() -> PluginSet:
-    return plugins.load(plugins.AGENT, Config())
+    return loading.load(plugins.AGENT, Config())

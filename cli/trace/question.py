@@ -6,21 +6,23 @@ from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, replace
 from functools import cached_property
 
+from ovnloom.cli.trace.conntrack import Flow
 from ovnloom.cli.trace.ends import AddressEnd, End, NodeEnd, PodEnd, ServiceEnd, TraceRequest
+from ovnloom.cli.trace.network import LogicalNetwork, Port, Switch, read_block
 from ovnloom.cli.trace.nodes import Nodes
-from ovnloom.core import net
-from ovnloom.core.attachments import FIRST_INTERFACE, interfaces_of
+from ovnloom.cli.trace.walk import SOURCE_PORT, Packet, Placement, follow, framed
+from ovnloom.core.base import net
+from ovnloom.core.base.errors import Invalid
+from ovnloom.core.base.net import Address
 from ovnloom.core.config import Config
-from ovnloom.core.errors import Invalid
+from ovnloom.core.desired.hop import Hop
+from ovnloom.core.kube.attachments import FIRST_INTERFACE, interfaces_of
 from ovnloom.core.kube.cache import Cache
 from ovnloom.core.kube.kinds import NODES, PODS, SUBNETS, Node, Pod, Subnet
-from ovnloom.core.kube.resource import Key, Object
-from ovnloom.core.names import (
+from ovnloom.core.kube.names import (
     CHASSIS,
     CIDR,
-    DEFAULT_GATEWAY,
     DEFAULT_PROVIDER,
-    DEFAULT_ROUTE,
     GATEWAY,
     ROUTES,
     annotation_for,
@@ -29,12 +31,9 @@ from ovnloom.core.names import (
     port_of,
     recorded_node_port,
 )
-from ovnloom.core.net import Address
-from ovnloom.core.trace.conntrack import Flow
-from ovnloom.core.trace.hop import Hop
-from ovnloom.core.trace.network import LogicalNetwork, Port, Switch, read_block
-from ovnloom.core.trace.walk import SOURCE_PORT, Packet, Placement, follow, framed
-from ovnloom.core.view import View
+from ovnloom.core.kube.resource import Key, Object
+from ovnloom.core.reading.view import View
+from ovnloom.sdk.names import DEFAULT_GATEWAY, DEFAULT_ROUTE
 
 SERVICES = "services"  # the kind of the objects that are balanced
 ON_GATEWAY = "cr-"  # before the name of a router port: its part on the gateway node (ovn-sb(5), chassisredirect)

@@ -9,10 +9,10 @@ import msgspec
 
 from ovnloom.cli.trace.comparison import ComparedResult, TraceComparison, summary
 from ovnloom.cli.trace.journey import HOST, Course, Journey, Outcome, Passage
-from ovnloom.core.cluster import CLUSTER_KEY
-from ovnloom.core.trace.hop import Hop
-from ovnloom.core.trace.network import Cause, socket
-from ovnloom.core.trace.walk import PacketPath, Stage, Step, Verdict
+from ovnloom.cli.trace.network import Cause, socket
+from ovnloom.cli.trace.walk import PacketPath, Stage, Step, Verdict
+from ovnloom.core.desired.hop import Hop
+from ovnloom.core.kube.cluster import CLUSTER_KEY
 
 SHOWN = 160  # characters of a match
 AGREED = {True: "yes", False: "NO", None: "cannot be said"}

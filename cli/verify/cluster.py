@@ -6,18 +6,19 @@ from collections import defaultdict
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from typing import Any
 
+from ovnloom.cli.plan.defaults import indexes, pod_labels, pod_names
+from ovnloom.cli.plan.manifests import BadManifest, Manifest
+from ovnloom.cli.plan.plan import apply
+from ovnloom.cli.trace.network import LogicalNetwork
 from ovnloom.cli.verify.fields import corrected_policy, pod_faults, service_faults
 from ovnloom.cli.verify.kinds import WORKLOADS, kind_fault
 from ovnloom.core.config import Config
-from ovnloom.core.engine.dry_run import DryRun
-from ovnloom.core.engine.plan import apply
-from ovnloom.core.kube.defaults import indexes, pod_labels, pod_names
 from ovnloom.core.kube.kinds import PODS, Pod
+from ovnloom.core.kube.names import ANNOTATION
 from ovnloom.core.kube.resource import Key, Kind
-from ovnloom.core.manifests import BadManifest, Manifest
-from ovnloom.core.names import ANNOTATION
-from ovnloom.core.plugins import CONTROLLER, load
-from ovnloom.core.trace.network import LogicalNetwork
+from ovnloom.core.plugin_host.loading import load
+from ovnloom.core.plugin_host.plugins import CONTROLLER
+from ovnloom.sdk.simulation.dry_run import DryRun
 
 NODES = {"node-1": ("192.0.2.1", "2001:db8::1"), "node-2": ("192.0.2.2", "2001:db8::2")}  # addresses for documentation
 SOMEBODY = "somebody"  # a pod without labels; one is in each Namespace

@@ -6,16 +6,16 @@ import sys
 from collections.abc import Sequence
 from pathlib import Path
 
-from ovnloom.cli.plan import read_all
+from ovnloom.cli.plan.command import read_all
+from ovnloom.cli.plan.manifests import Manifest
 from ovnloom.cli.verify import expectations, report
 from ovnloom.cli.verify.cluster import Cluster
 from ovnloom.cli.verify.expectations import Anybody, Expectation, Labelled
 from ovnloom.cli.verify.verdicts import Verifier
 from ovnloom.core import config as configuration
+from ovnloom.core.base.documents import BadDocument, text
+from ovnloom.core.base.errors import ConfigError
 from ovnloom.core.config import Config
-from ovnloom.core.documents import BadDocument, text
-from ovnloom.core.errors import ConfigError
-from ovnloom.core.manifests import Manifest
 
 
 def verify(wanted: Path, files: list[str], namespace: str, config: Path | None, junit: Path | None, output: str) -> bool:

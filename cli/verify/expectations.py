@@ -11,9 +11,9 @@ from collections.abc import Iterator
 from dataclasses import dataclass
 from typing import TypeAlias
 
-from ovnloom.core import net
-from ovnloom.core.errors import shown
-from ovnloom.core.net import Network
+from ovnloom.core.base import net
+from ovnloom.core.base.errors import shown
+from ovnloom.core.base.net import Network
 
 PROTOCOLS = ("tcp", "udp", "sctp")
 _FORMS = ("NAMESPACE/NAME", "NAMESPACE/LABEL=VALUE", "svc/NAMESPACE/NAME", "an address or block")

@@ -13,16 +13,16 @@ from typing import Any
 from ovnloom.cli.trace.command import hop
 from ovnloom.cli.trace.ends import AddressEnd, End, PodEnd, TraceRequest
 from ovnloom.cli.trace.journey import travel
+from ovnloom.cli.trace.network import Cause
 from ovnloom.cli.trace.question import Resolver
+from ovnloom.cli.trace.walk import Verdict
 from ovnloom.cli.verify.cluster import NODES, Cluster
 from ovnloom.cli.verify.expectations import PROTOCOLS, Anybody, Expectation, Labelled, Named, Party, Target
-from ovnloom.core import net
-from ovnloom.core.errors import Invalid
+from ovnloom.core.base import net
+from ovnloom.core.base.errors import Invalid
+from ovnloom.core.base.net import Address, Network
 from ovnloom.core.kube.kinds import Pod
-from ovnloom.core.names import pod_port
-from ovnloom.core.net import Address, Network
-from ovnloom.core.trace.network import Cause
-from ovnloom.core.trace.walk import Verdict
+from ovnloom.core.kube.names import pod_port
 
 _WORD = re.compile(r"[0-9a-fA-F.:]*[.:][0-9a-fA-F.:]*(?:/[0-9]+)?")  # what may be an address or a block in a match
 _NUMBER = re.compile(r"(?<![\w.:/$@-])\d{1,5}(?![\w.:/-])")

@@ -1,1 +1,1 @@
-__path__.append(f"{__path__[0]}/../renamed/desired")  # modules under the names that older packages import
+"""What plugins say should exist: the values, their merge, and the comparison with what is there."""

@@ -6,27 +6,25 @@ from collections.abc import Collection, Container, Iterable, Mapping
 from difflib import get_close_matches
 from typing import Any
 
+from ovnloom.core.base.errors import Invalid
+from ovnloom.core.base.limits import MAX_CONTRIBUTIONS
 from ovnloom.core.desired.packed import PackedContributions, pack
 from ovnloom.core.desired.values import (
     AddressPool,
     Annotations,
-    Atom,
     Contribution,
     Finalizer,
     Labels,
     ManagedObject,
     MapEntries,
-    ParentColumn,
     Row,
-    RowKey,
     SetElement,
     SpecDefault,
     SubnetAddresses,
     Tombstone,
 )
-from ovnloom.core.errors import Invalid
 from ovnloom.core.kube.resource import Key
-from ovnloom.core.limits import MAX_CONTRIBUTIONS
+from ovnloom.core.ovn.keys import Atom, ParentColumn, RowKey
 from ovnloom.core.ovn.schema import TABLES
 
 _NAMES = ", ".join(sorted(type_.__name__ for type_ in Contribution.__args__))

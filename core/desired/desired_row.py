@@ -12,8 +12,9 @@ from typing import NamedTuple, cast
 from ovnloom.core.desired import pairs
 from ovnloom.core.desired.packed import Packed, Unpacker
 from ovnloom.core.desired.pairs import Pairs
-from ovnloom.core.desired.values import Atom, Row
+from ovnloom.core.desired.values import Row
 from ovnloom.core.kube.resource import Key
+from ovnloom.core.ovn.keys import Atom
 
 IN_SET = "\0"  # the value of an element of a set, which has none; OVSDB has no such text
 

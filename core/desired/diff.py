@@ -14,10 +14,11 @@ from functools import partial
 from typing import TYPE_CHECKING, Any, NamedTuple, Protocol
 
 from ovnloom.core.desired.desired_row import Contributor, DesiredRow
-from ovnloom.core.desired.store import OWNER_TAG_ENTRY, DiffTarget, Store
-from ovnloom.core.desired.values import Atom, ParentColumn, Row, RowKey, Value
+from ovnloom.core.desired.store import OWNER_TAG_ENTRY, Store
+from ovnloom.core.desired.values import Row
+from ovnloom.core.kube.names import VENDOR
 from ovnloom.core.kube.resource import Key
-from ovnloom.core.names import VENDOR
+from ovnloom.core.ovn.keys import Atom, DiffTarget, ParentColumn, RowKey, Value
 from ovnloom.core.ovn.ops import Delete, Insert, Mutate, Op, Ref, Unit, Update
 from ovnloom.core.ovn.schema import CHILD_COLUMNS, OWNER_TAG, TABLES, own_uuids, row_uuid
 

@@ -14,8 +14,9 @@ from typing import Any, Literal, TypeAlias
 
 import msgspec
 
+from ovnloom.core.base.net import Network, address, network
+from ovnloom.core.base.renamed import keep_older_names
 from ovnloom.core.desired.host_uplink import Uplink
-from ovnloom.core.net import Network, address, network
 
 NODE_LINK = "ovn0"  # the node's own port of the integration bridge
 BRIDGE = "br-int"  # the integration bridge: pods and ``ovn0`` are its ports
@@ -441,4 +442,4 @@ def _merged_pair(first: HostState, other: HostState) -> HostState | None:
     return None
 
 
-OpenVSwitch = OvsExternalId  # the older name
+keep_older_names(__name__, OpenVSwitch="OvsExternalId")

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 
-from ovnloom.core.renamed import also_named
+from ovnloom.core.base.renamed import also_named
 
 
 @also_named(make_vlan="create_vlan_device", every_vlan_device="move_all_vlan_devices")

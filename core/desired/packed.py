@@ -15,16 +15,14 @@ from ovnloom.core.desired.values import (
     Labels,
     ManagedObject,
     MapEntries,
-    ParentColumn,
     Row,
-    RowKey,
     SetElement,
     SpecDefault,
     SubnetAddresses,
     Tombstone,
-    Value,
 )
 from ovnloom.core.kube.resource import Key
+from ovnloom.core.ovn.keys import ParentColumn, RowKey, Value
 
 Packed: TypeAlias = bytes  # one contribution, or several of one plugin that are only looked up together
 PackedContributions: TypeAlias = Mapping[Packed, Sequence[Contribution]]

@@ -13,10 +13,10 @@ from typing import Any, Literal, TypeAlias
 
 import msgspec
 
+from ovnloom.core.base.errors import shown
+from ovnloom.core.base.net import address, network
 from ovnloom.core.desired.host import MAIN_TABLE, Address, Sysctl
 from ovnloom.core.desired.host import Translation as Translation
-from ovnloom.core.errors import shown
-from ovnloom.core.net import address, network
 
 RATE_CHAIN = "ovnloom_rates"  # the agent's own chain, which sorts packets into the classes of ``RateLimit``
 FIRST_RULE, LAST_RULE = 1, 32765  # priorities between the kernel's rules for the local and the main table

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import TYPE_CHECKING, cast
 
-from ovnloom.core import net
+from ovnloom.core.base import net
 
 if TYPE_CHECKING:
     from ovnloom.core.desired.desired_row import DesiredRow

@@ -17,8 +17,8 @@ from ovnloom.core.desired import pairs
 from ovnloom.core.desired.store import Changes, PublishedField, Store
 from ovnloom.core.desired.values import Finalizer, ManagedObject
 from ovnloom.core.kube.kinds import IPS, PODS, Ip
+from ovnloom.core.kube.names import CONFIGURED_BY, CONTROLLER, OWNER_UID, RESERVED_LABEL
 from ovnloom.core.kube.resource import Key, Kind, Object, OwnerReference, Status
-from ovnloom.core.names import CONFIGURED_BY, CONTROLLER, OWNER_UID, RESERVED_LABEL
 
 if TYPE_CHECKING:
     from ovnloom.core.kube.cache import Cache

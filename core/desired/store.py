@@ -17,21 +17,19 @@ from ovnloom.core.desired.pairs import Pairs
 from ovnloom.core.desired.values import (
     AddressPool,
     Annotations,
-    Atom,
     Contribution,
     Finalizer,
     Labels,
     ManagedObject,
     MapEntries,
     Row,
-    RowKey,
     SetElement,
     SpecDefault,
     SubnetAddresses,
     Tombstone,
-    Value,
 )
 from ovnloom.core.kube.resource import Key
+from ovnloom.core.ovn.keys import DiffTarget, RowKey, Value
 from ovnloom.core.ovn.schema import OWNER_TAG
 
 K = TypeVar("K")
@@ -40,14 +38,6 @@ V = TypeVar("V")
 
 OWNER_TAG_ENTRY = "external_ids", OWNER_TAG  # column and key of what says whose a row is
 SUBNET, POOL = "Subnet", "Pool"  # take the place of a table in the ``Conflict`` of two ``SubnetAddresses`` or ``AddressPool`` of one name
-
-
-class DiffTarget(NamedTuple):
-    """What is compared with the northbound database: a whole row, or one element (or map key) of a column."""
-
-    row: RowKey
-    column: str = ""
-    element: Atom = ""
 
 
 class PublishedField(NamedTuple):

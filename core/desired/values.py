@@ -9,48 +9,15 @@ A pod has a dozen of these, so they are structs: to create a frozen dataclass ta
 from __future__ import annotations
 
 from collections.abc import Mapping
-from typing import NamedTuple, TypeAlias
+from typing import TypeAlias
 
 import msgspec
 
+from ovnloom.core.base.net import link_local
+from ovnloom.core.kube.names import DEFAULT_PROVIDER, in_ovn
 from ovnloom.core.kube.resource import Key
-from ovnloom.core.names import DEFAULT_PROVIDER, in_ovn
-from ovnloom.core.net import link_local
-
-
-class RowKey(NamedTuple):
-    """Names a row of the northbound database by its table and [natural key](#tables).
-
-    As the value of a column it is a reference: ``{"ports": (RowKey("Logical_Switch_Port", "web.default"),)}``. The row need not exist yet.
-    Subnets and Vpcs give their names to their ``Logical_Switch`` and ``Logical_Router``. ``row.key`` is the one of a ``Row``.
-    """
-
-    table: str
-    key: str
-
-    def column(self, name: str) -> ParentColumn:
-        """The column *name* of this row, for ``Row(parent=…)``."""
-        return ParentColumn(self, name)
-
-    def __str__(self) -> str:
-        return f"{self.table}/{self.key}"
-
-
-class ParentColumn(NamedTuple):
-    """The column of a parent row that holds child rows. ``RowKey(…).column("qos_rules")`` makes one."""
-
-    parent: RowKey
-    column: str
-
-    @property
-    def row(self) -> RowKey:
-        """The parent row."""
-        return self.parent
-
-
-Atom: TypeAlias = str | int | float | bool | RowKey
-# A column's value: an atom, a set (tuple or frozenset of atoms), or a map of text to text.
-Value: TypeAlias = Atom | tuple[Atom, ...] | frozenset[Atom] | Mapping[str, str]
+from ovnloom.core.ovn.keys import Atom, ParentColumn, RowKey, Value
+from ovnloom.core.ovn.schema import natural_key
 
 
 class Row(msgspec.Struct, frozen=True):
@@ -78,8 +45,6 @@ class Row(msgspec.Struct, frozen=True):
     @property
     def key(self) -> RowKey:
         """By which other rows refer to this one, and ``view.row_uuid`` finds it."""
-        from ovnloom.core.ovn.schema import natural_key  # which reads this module
-
         return RowKey(self.table, natural_key(self.table, self.columns, self.parent.row if self.parent else None))
 
 

@@ -12,17 +12,18 @@ from typing import TYPE_CHECKING, Any, NamedTuple
 
 from msgspec.structs import replace
 
-from ovnloom.core.desired.values import AddressLease, AddressRequest, RowKey
-from ovnloom.core.errors import Invalid, Retry
+from ovnloom.core.base.errors import Invalid, Retry
+from ovnloom.core.desired.values import AddressLease, AddressRequest
 from ovnloom.core.ipam.address_claims import AddressClaims
 from ovnloom.core.ipam.pools import Pools
 from ovnloom.core.ipam.ports import PORT_TABLE, ROUTER_PORT_TABLE, ports, previous_addresses, router_and_peer, router_mac
 from ovnloom.core.ipam.subnets import Subnets
 from ovnloom.core.kube.kinds import IPS, NODES, PODS, SUBNETS, VPCS
+from ovnloom.core.kube.names import DEFAULT_PROVIDER, OWNER_UID
 from ovnloom.core.kube.resource import Key, Object
-from ovnloom.core.names import DEFAULT_PROVIDER, OWNER_UID
-from ovnloom.core.plugins import HookResult, Plugin
-from ovnloom.core.view import Stale
+from ovnloom.core.ovn.keys import RowKey
+from ovnloom.core.plugin_host.plugins import HookResult, Plugin
+from ovnloom.core.reading.objects import Stale
 
 if TYPE_CHECKING:
     from ovnloom.core.desired.desired_row import Contributor
@@ -33,8 +34,8 @@ if TYPE_CHECKING:
     from ovnloom.core.ipam.allocator import Ipam
     from ovnloom.core.kube.cache import Cache
     from ovnloom.core.ovn.replica import Replica
-    from ovnloom.core.plugins import PluginSet
-    from ovnloom.core.view import View
+    from ovnloom.core.plugin_host.plugins import PluginSet
+    from ovnloom.core.reading.view import View
 
 _CORE_RESOURCES = frozenset(kind.resource for kind in (IPS, NODES, PODS, SUBNETS, VPCS))  # their addresses are restored by other means
 

@@ -10,7 +10,8 @@ from collections.abc import Callable, Iterable, Iterator, Mapping
 from typing import TYPE_CHECKING, Any
 
 from ovnloom.core.desired.desired_row import Contributor
-from ovnloom.core.desired.values import Row, RowKey, Value
+from ovnloom.core.desired.values import Row
+from ovnloom.core.ovn.keys import RowKey, Value
 from ovnloom.core.ovn.schema import OWNER_TAG, TABLES
 from ovnloom.core.reading.readers import ROWS
 

@@ -4,31 +4,10 @@ from __future__ import annotations
 
 from dataclasses import dataclass, field
 
-from ovnloom.core.desired.store import DiffTarget
-from ovnloom.core.desired.values import RowKey
+from ovnloom.core.kube.failure import Failure
 from ovnloom.core.kube.resource import Key
+from ovnloom.core.ovn.keys import DiffTarget, RowKey
 from ovnloom.core.ovn.ops import Unit
-from ovnloom.core.renamed import also_named
-
-WAITING = "Waiting"
-
-
-@also_named(sentence="message")
-@dataclass(frozen=True, slots=True)
-class Failure:
-    """Something failed for the object *key*, or its author is warned. *message* is for its author. It is tried again after *retry* seconds;
-    ``None``: it is not.
-
-    *plugin* is the plugin that failed, if one did. A failure with the reason ``WAITING`` gets no Event. Where *reason* is that of
-    Kube-OVN's Events, *cause* is our own.
-    """
-
-    key: Key
-    reason: str
-    message: str
-    retry: float | None = None
-    plugin: str = ""
-    cause: str = ""
 
 
 @dataclass(frozen=True, slots=True)

@@ -9,10 +9,10 @@ from collections import defaultdict
 from collections.abc import Callable, Iterable, Iterator
 from typing import TYPE_CHECKING, NamedTuple
 
-from ovnloom.core.desired.store import POOL, SUBNET, Changes, Conflict, DiffTarget
-from ovnloom.core.desired.values import RowKey
-from ovnloom.core.engine.batch import Failure
-from ovnloom.core.engine.selector_sets import SELECTOR_SETS_PLUGIN
+from ovnloom.core.desired.store import POOL, SUBNET, Changes, Conflict
+from ovnloom.core.kube.failure import Failure
+from ovnloom.core.ovn.keys import DiffTarget, RowKey
+from ovnloom.core.selectors.selector_sets import SELECTOR_SETS_PLUGIN
 
 if TYPE_CHECKING:
     from ovnloom.core.desired.desired_row import Contributor

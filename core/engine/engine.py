@@ -11,11 +11,9 @@ from typing import TYPE_CHECKING
 
 import structlog
 
-from ovnloom.core.cluster import CLUSTER_KEY
 from ovnloom.core.desired.publish import Publisher, Write
-from ovnloom.core.desired.store import Changes, DiffTarget, Store
-from ovnloom.core.desired.values import RowKey
-from ovnloom.core.engine.batch import Batch, Failure
+from ovnloom.core.desired.store import Changes, Store
+from ovnloom.core.engine.batch import Batch
 from ovnloom.core.engine.failures import owner_tag
 from ovnloom.core.engine.pending_rows import PendingRows
 from ovnloom.core.engine.render import Rendering
@@ -23,9 +21,12 @@ from ovnloom.core.engine.restart import Restart
 from ovnloom.core.engine.statuses import Statuses
 from ovnloom.core.engine.tombstones import RESOURCE as TOMBSTONES
 from ovnloom.core.ipam.ports import PORT_TABLE, ROUTER_PORT_TABLE
+from ovnloom.core.kube.cluster import CLUSTER_KEY
+from ovnloom.core.kube.failure import Failure
 from ovnloom.core.kube.kinds import NAMESPACES
 from ovnloom.core.kube.resource import Key, Kind, Object
 from ovnloom.core.ovn.committer import UnitResult
+from ovnloom.core.ovn.keys import DiffTarget, RowKey
 from ovnloom.core.ovn.schema import BFD_TABLE
 from ovnloom.core.reading.readers import ROW_UUID, changed_reads
 
@@ -33,7 +34,7 @@ if TYPE_CHECKING:
     from ovnloom.core.ipam.allocator import Ipam
     from ovnloom.core.kube.cache import Cache
     from ovnloom.core.ovn.replica import Replica
-    from ovnloom.core.plugins import PluginSet
+    from ovnloom.core.plugin_host.plugins import PluginSet
 
 log = structlog.get_logger()
 

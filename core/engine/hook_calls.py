@@ -5,20 +5,20 @@ from __future__ import annotations
 from collections.abc import Callable, Container, Iterable, Iterator, Mapping
 from typing import TYPE_CHECKING, Any
 
-from ovnloom.core.cluster import CLUSTER_KEY
+from ovnloom.core.base.errors import Invalid, Retry
 from ovnloom.core.desired.check import check_and_pack
 from ovnloom.core.engine.failures import TRIPPED_FOR, BreakerKey, BreakerKeys, CircuitBreakers, NotAsked
-from ovnloom.core.errors import Invalid, Retry
-from ovnloom.core.plugins import HookResult, Plugin
-from ovnloom.core.view import Stale
+from ovnloom.core.kube.cluster import CLUSTER_KEY
+from ovnloom.core.plugin_host.plugins import HookResult, Plugin
+from ovnloom.core.reading.objects import Stale
 
 if TYPE_CHECKING:
     from ovnloom.core.desired.packed import PackedContributions
     from ovnloom.core.engine.report import Report
     from ovnloom.core.kube.cache import Cache
     from ovnloom.core.kube.resource import Key, Object
-    from ovnloom.core.plugins import PluginSet
-    from ovnloom.core.view import View
+    from ovnloom.core.plugin_host.plugins import PluginSet
+    from ovnloom.core.reading.view import View
 
 
 class HookCalls:

@@ -6,14 +6,14 @@ from collections.abc import Mapping, Sequence
 from typing import TYPE_CHECKING
 
 from ovnloom.core.kube.kinds import NAMESPACES, PODS
-from ovnloom.core.names import TENANTS
-from ovnloom.core.unsupported import NOT_SUPPORTED
+from ovnloom.core.kube.names import TENANTS
+from ovnloom.core.plugin_host.unsupported import NOT_SUPPORTED
 
 if TYPE_CHECKING:
     from ovnloom.core.engine.report import Report
     from ovnloom.core.kube.cache import Cache
     from ovnloom.core.kube.resource import Key, Object
-    from ovnloom.core.plugins import PluginSet
+    from ovnloom.core.plugin_host.plugins import PluginSet
 
 
 class IgnoredFields:

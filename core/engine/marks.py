@@ -8,12 +8,12 @@ from typing import TYPE_CHECKING
 
 from ovnloom.core.engine.work_queue import WorkQueue
 from ovnloom.core.kube.kinds import VPCS
-from ovnloom.core.view import ReaderIndex
+from ovnloom.core.reading.readers import ReaderIndex
 
 if TYPE_CHECKING:
     from ovnloom.core.kube.cache import Cache
     from ovnloom.core.kube.resource import Key, Kind, Object
-    from ovnloom.core.view import ReadKey
+    from ovnloom.core.reading.readers import ReadKey
 
 
 class Marks:

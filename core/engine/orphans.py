@@ -12,23 +12,23 @@ from typing import TYPE_CHECKING
 
 import structlog
 
-from ovnloom.core.cluster import CLUSTER_KEY
 from ovnloom.core.desired.diff import OrphanedRow, orphans, untagged_orphans
-from ovnloom.core.engine.batch import Failure
 from ovnloom.core.engine.failures import owner_tag
-from ovnloom.core.engine.selector_sets import SELECTOR_SETS_PLUGIN
 from ovnloom.core.engine.tombstones import RESOURCE as TOMBSTONES
+from ovnloom.core.kube.cluster import CLUSTER_KEY
+from ovnloom.core.kube.failure import Failure
 from ovnloom.core.kube.kinds import IPS
+from ovnloom.core.kube.names import OWNER_UID, VENDOR
 from ovnloom.core.kube.resource import Object
-from ovnloom.core.names import OWNER_UID, VENDOR
 from ovnloom.core.ovn.schema import OWNER_TAG
+from ovnloom.core.selectors.selector_sets import SELECTOR_SETS_PLUGIN
 
 if TYPE_CHECKING:
     from ovnloom.core.desired.store import Store
-    from ovnloom.core.desired.values import RowKey
     from ovnloom.core.kube.cache import Cache
+    from ovnloom.core.ovn.keys import RowKey
     from ovnloom.core.ovn.replica import Replica
-    from ovnloom.core.plugins import PluginSet
+    from ovnloom.core.plugin_host.plugins import PluginSet
 
 log = structlog.get_logger()
 

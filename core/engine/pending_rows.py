@@ -8,18 +8,19 @@ from collections import defaultdict
 from collections.abc import Collection, Iterable, Sequence
 from typing import TYPE_CHECKING
 
-from ovnloom.core.cluster import CLUSTER_KEY
+from ovnloom.core.base.multimap import Multimap
 from ovnloom.core.desired.diff import OwnerTagOf, RetainedElements, differences
-from ovnloom.core.desired.store import Changes, DiffTarget, Store
-from ovnloom.core.desired.values import RowKey
-from ovnloom.core.engine.batch import Batch, Failure, Repair
+from ovnloom.core.desired.store import Changes, Store
+from ovnloom.core.engine.batch import Batch, Repair
 from ovnloom.core.engine.conflicts import RefusedRow
 from ovnloom.core.engine.failures import Retries
 from ovnloom.core.ipam.ports import PORT_TABLE
+from ovnloom.core.kube.cluster import CLUSTER_KEY
+from ovnloom.core.kube.failure import Failure
 from ovnloom.core.kube.kinds import PODS
 from ovnloom.core.kube.resource import Key
-from ovnloom.core.multimap import Multimap
 from ovnloom.core.ovn.committer import CommitStatus, UnitResult
+from ovnloom.core.ovn.keys import DiffTarget, RowKey
 
 if TYPE_CHECKING:
     from ovnloom.core.desired.publish import Publisher

@@ -8,8 +8,8 @@ from typing import TYPE_CHECKING
 
 import structlog
 
-from ovnloom.core.attachments import message_in_network
-from ovnloom.core.cluster import CLUSTER_KEY, cluster
+from ovnloom.core.base.errors import Invalid, Retry, Warn
+from ovnloom.core.base.limits import MAX_CHANGES_PER_STEP
 from ovnloom.core.desired.packed import Packed, PackedContributions, pack
 from ovnloom.core.desired.store import NO_CHANGES, Changes
 from ovnloom.core.desired.values import AddressPool, SubnetAddresses
@@ -21,19 +21,20 @@ from ovnloom.core.engine.hook_calls import HookCalls
 from ovnloom.core.engine.ignored_fields import IgnoredFields
 from ovnloom.core.engine.marks import Marks
 from ovnloom.core.engine.report import Report
-from ovnloom.core.engine.selector_sets import SELECTOR_SETS_PLUGIN, SelectorSets
 from ovnloom.core.engine.tombstones import Tombstones
 from ovnloom.core.engine.work_queue import not_allocated
-from ovnloom.core.errors import Invalid, Retry, Warn
 from ovnloom.core.ipam.address_claims import SubnetNotReady
 from ovnloom.core.ipam.refusals import NO_ADDRESS
+from ovnloom.core.kube.attachments import message_in_network
+from ovnloom.core.kube.cluster import CLUSTER_KEY, cluster
 from ovnloom.core.kube.kinds import PODS, SUBNETS, VPCS
+from ovnloom.core.kube.names import DEFAULT_PROVIDER, NO_ATTACHMENT
 from ovnloom.core.kube.resource import Key, Kind, Object
-from ovnloom.core.limits import MAX_CHANGES_PER_STEP
-from ovnloom.core.names import DEFAULT_PROVIDER, NO_ATTACHMENT
-from ovnloom.core.plugins import Plugin
-from ovnloom.core.status import was_good
-from ovnloom.core.view import Stale, View
+from ovnloom.core.kube.status import was_good
+from ovnloom.core.plugin_host.plugins import Plugin
+from ovnloom.core.reading.objects import Stale
+from ovnloom.core.reading.view import View
+from ovnloom.core.selectors.selector_sets import SELECTOR_SETS_PLUGIN, SelectorSets
 
 if TYPE_CHECKING:
     from ovnloom.core.desired.publish import Publisher
@@ -42,8 +43,8 @@ if TYPE_CHECKING:
     from ovnloom.core.ipam.allocator import Ipam
     from ovnloom.core.kube.cache import Cache
     from ovnloom.core.ovn.replica import Replica
-    from ovnloom.core.plugins import PluginSet
-    from ovnloom.core.view import ReadKey
+    from ovnloom.core.plugin_host.plugins import PluginSet
+    from ovnloom.core.reading.readers import ReadKey
 
 log = structlog.get_logger()
 
@@ -187,7 +188,7 @@ class Rendering:
             reader=reader,
             store=self._store,
             refused=self._refusals,
-            applied_rows=self.applied_rows,
+            applied_rows=self.applied_rows.of,
         )
 
     def _refusals(self, key: Key) -> list[str]:

@@ -4,13 +4,13 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from ovnloom.core.engine.batch import WAITING, Failure
 from ovnloom.core.ipam.refusals import KUBE_OVN_REASON_TEXT, POD_REASONS
+from ovnloom.core.kube.failure import WAITING, Failure
 from ovnloom.core.kube.kinds import PODS
 
 if TYPE_CHECKING:
     from ovnloom.core.kube.resource import Key
-    from ovnloom.core.view import View
+    from ovnloom.core.reading.view import View
 
 
 class Report:

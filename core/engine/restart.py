@@ -9,27 +9,27 @@ from collections.abc import Callable, Container, Iterable, Mapping, Sequence
 from functools import cached_property
 from typing import TYPE_CHECKING, Any, NamedTuple
 
-from ovnloom.core.attachments import recorded_providers
-from ovnloom.core.desired.store import DiffTarget
 from ovnloom.core.engine.failures import owner_tag
 from ovnloom.core.engine.orphans import OrphanCleanup
-from ovnloom.core.engine.selector_sets import SELECTOR_SETS_PLUGIN
 from ovnloom.core.ipam.ports import port_elements
+from ovnloom.core.kube.attachments import recorded_providers
 from ovnloom.core.kube.kinds import PODS
-from ovnloom.core.names import DEFAULT_PROVIDER, pod_port, port_of
+from ovnloom.core.kube.names import DEFAULT_PROVIDER, pod_port, port_of
+from ovnloom.core.ovn.keys import DiffTarget
+from ovnloom.core.selectors.selector_sets import SELECTOR_SETS_PLUGIN
 
 if TYPE_CHECKING:
     from ovnloom.core.desired.diff import OwnerTagOf
     from ovnloom.core.desired.publish import Publisher
     from ovnloom.core.desired.store import Store
-    from ovnloom.core.desired.values import RowKey
     from ovnloom.core.engine.batch import Batch
     from ovnloom.core.engine.pending_rows import PendingRows
     from ovnloom.core.engine.render import Rendering
     from ovnloom.core.kube.cache import Cache
     from ovnloom.core.kube.resource import Key, Object
+    from ovnloom.core.ovn.keys import RowKey
     from ovnloom.core.ovn.replica import Replica
-    from ovnloom.core.plugins import PluginSet
+    from ovnloom.core.plugin_host.plugins import PluginSet
 
 
 class _Anything:

@@ -6,11 +6,11 @@ from typing import TYPE_CHECKING
 
 import structlog
 
-from ovnloom.core import status
 from ovnloom.core.desired.publish import Write
 from ovnloom.core.desired.values import AddressPool, SubnetAddresses
 from ovnloom.core.engine.conflicts import ROW_CONFLICT
 from ovnloom.core.engine.failures import NotAsked
+from ovnloom.core.kube import status
 
 if TYPE_CHECKING:
     from ovnloom.core.desired.publish import Publisher

@@ -5,10 +5,10 @@ from __future__ import annotations
 from collections import OrderedDict
 from collections.abc import Callable, Iterator, Sequence
 
-from ovnloom.core.cluster import CLUSTER_KEY
+from ovnloom.core.kube.cluster import CLUSTER_KEY
 from ovnloom.core.kube.kinds import IPS, NODES, PODS, VPCS
+from ovnloom.core.kube.names import ALLOCATED
 from ovnloom.core.kube.resource import Key, Kind, Object
-from ovnloom.core.names import ALLOCATED
 
 FIRST, NEW_PODS = "first", ""  # ranks in the queue that are no kind
 

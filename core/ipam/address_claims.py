@@ -9,18 +9,18 @@ from typing import Any
 import structlog
 from msgspec.structs import replace
 
-from ovnloom.core.cluster import CLUSTER_KEY
+from ovnloom.core.base.errors import Invalid
+from ovnloom.core.base.multimap import Multimap
+from ovnloom.core.base.net import address as normal
+from ovnloom.core.base.net import is_address
 from ovnloom.core.desired.values import AddressLease, AddressPool, AddressRequest, SubnetAddresses
-from ovnloom.core.errors import Invalid
 from ovnloom.core.ipam.allocator import Ipam
 from ovnloom.core.ipam.mac import mac_number, mac_text
 from ovnloom.core.ipam.refusals import main_refusal
+from ovnloom.core.kube.cluster import CLUSTER_KEY
 from ovnloom.core.kube.kinds import IPS, PODS
+from ovnloom.core.kube.names import pod_or_vm_uid, pod_port
 from ovnloom.core.kube.resource import Key, Object
-from ovnloom.core.multimap import Multimap
-from ovnloom.core.names import pod_or_vm_uid, pod_port
-from ovnloom.core.net import address as normal
-from ovnloom.core.net import is_address
 
 log = structlog.get_logger()
 

@@ -12,19 +12,19 @@ from dataclasses import dataclass, field
 from functools import lru_cache
 from random import Random
 
-from ovnloom.core import net
+from ovnloom.core.base import net
+from ovnloom.core.base.errors import Invalid
+from ovnloom.core.base.multimap import Multimap
+from ovnloom.core.base.net import Blocks
 from ovnloom.core.desired.values import AddressLease, AddressPool, AddressRequest, SubnetAddresses
-from ovnloom.core.errors import Invalid
 from ovnloom.core.ipam.addresses_on_nodes import AddressesOnNodes
 from ovnloom.core.ipam.kept_ports import KeptPorts
 from ovnloom.core.ipam.mac import mac_number, mac_text, random_mac
 from ovnloom.core.ipam.ranges import Ranges
 from ovnloom.core.ipam.space import Holding, Space
 from ovnloom.core.ipam.subnet import NO_MAC, RANDOM_MAC, VERSIONS, AddressConstraints, Layout, SubnetLeases, read_layout
+from ovnloom.core.kube.names import in_ovn
 from ovnloom.core.kube.resource import Key
-from ovnloom.core.multimap import Multimap
-from ovnloom.core.names import in_ovn
-from ovnloom.core.net import Blocks
 
 
 @dataclass(frozen=True, slots=True)

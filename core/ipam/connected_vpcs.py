@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
-from ovnloom.core.multimap import Multimap
+from ovnloom.core.base.multimap import Multimap
 
 NO_PEER = "", ""
 

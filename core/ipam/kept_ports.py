@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Collection
 
-from ovnloom.core.multimap import Multimap
+from ovnloom.core.base.multimap import Multimap
 
 
 class KeptPorts:

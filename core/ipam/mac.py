@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from random import Random
 
-from ovnloom.core.net import mac
+from ovnloom.core.base.net import mac
 
 
 def mac_number(spelled: str) -> int:

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections import Counter, defaultdict
 from collections.abc import Sequence
 
-from ovnloom.core.net import Blocks, Network
+from ovnloom.core.base.net import Blocks, Network
 
 NOBODY, SEVERAL = "", "*"  # no Vpc is called so
 

@@ -10,7 +10,7 @@ from collections.abc import Callable, Iterable, Mapping
 from typing import TYPE_CHECKING
 
 from ovnloom.core.kube.resource import Object
-from ovnloom.core.status import held_ready
+from ovnloom.core.kube.status import held_ready
 
 if TYPE_CHECKING:
     from ovnloom.core.desired.desired_row import Contributor

@@ -5,10 +5,11 @@ from __future__ import annotations
 from collections.abc import Callable, Iterator, Mapping
 from typing import NamedTuple, cast
 
-from ovnloom.core.desired.values import Row, RowKey, SubnetAddresses
-from ovnloom.core.names import GATEWAY_ID, VENDOR, VPC_ID, localnet_port, router_port
-from ovnloom.core.net import address as normal
-from ovnloom.core.net import is_address, network
+from ovnloom.core.base.net import address as normal
+from ovnloom.core.base.net import is_address, network
+from ovnloom.core.desired.values import Row, SubnetAddresses
+from ovnloom.core.kube.names import GATEWAY_ID, VENDOR, VPC_ID, localnet_port, router_port
+from ovnloom.core.ovn.keys import RowKey
 from ovnloom.core.ovn.replica import Replica
 from ovnloom.core.ovn.schema import OWNER_TAG, derived_mac
 

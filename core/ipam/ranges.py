@@ -6,7 +6,7 @@ from bisect import bisect_right
 from collections.abc import Iterable, Iterator, Mapping
 from typing import Any
 
-from ovnloom.core import net
+from ovnloom.core.base import net
 
 
 class Ranges:

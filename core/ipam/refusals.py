@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from collections.abc import Callable, Mapping
 
+from ovnloom.core.base.errors import Invalid
 from ovnloom.core.desired.values import AddressRequest
-from ovnloom.core.errors import Invalid
 
 MAX_NAMED = 5  # subnets in a message
 NO_ADDRESS = "AcquireAddressFailed"

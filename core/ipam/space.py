@@ -6,11 +6,11 @@ from bisect import bisect_right
 from collections.abc import Collection, Container, Iterable, Mapping
 from dataclasses import dataclass
 
-from ovnloom.core import net
+from ovnloom.core.base import net
 from ovnloom.core.ipam.free import FreeList
 from ovnloom.core.ipam.ranges import Ranges, of_numbers
+from ovnloom.core.kube.names import DEFAULT_PROVIDER
 from ovnloom.core.kube.resource import Key
-from ovnloom.core.names import DEFAULT_PROVIDER
 
 DEFAULT_POOL = ""
 

@@ -6,14 +6,14 @@ from collections.abc import Callable, Collection, Container, Iterable, Mapping, 
 from itertools import chain
 from typing import NamedTuple
 
-from ovnloom.core import net
-from ovnloom.core.errors import Invalid
+from ovnloom.core.base import net
+from ovnloom.core.base.errors import Invalid
+from ovnloom.core.base.multimap import Multimap
 from ovnloom.core.ipam import sized_pools
 from ovnloom.core.ipam.mac import mac_text
 from ovnloom.core.ipam.ranges import Ranges, of_entries
 from ovnloom.core.ipam.space import DEFAULT_POOL, Holding, Space
 from ovnloom.core.kube.resource import Key
-from ovnloom.core.multimap import Multimap
 
 VERSIONS = (4, 6)
 RANDOM_MAC = -2

@@ -10,7 +10,7 @@ from collections.abc import Callable, Iterable, Iterator, Mapping
 from itertools import chain
 from typing import TYPE_CHECKING, TypeAlias
 
-from ovnloom.core import net
+from ovnloom.core.base import net
 from ovnloom.core.ipam.address_claims import SubnetConflict
 from ovnloom.core.kube.kinds import IPS
 from ovnloom.core.kube.resource import Key

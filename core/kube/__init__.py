@@ -1,1 +1,1 @@
-__path__.append(f"{__path__[0]}/../renamed/kube")  # modules under the names that older packages import
+"""Kinds, watches, caches, and writes to the API server."""

@@ -21,8 +21,8 @@ from typing import Any, Protocol
 import msgspec
 import yaml
 
-from ovnloom.core.documents import BadDocument, documents, read
-from ovnloom.core.errors import ConfigError
+from ovnloom.core.base.documents import BadDocument, documents, read
+from ovnloom.core.base.errors import ConfigError
 from ovnloom.core.kube.proxies import proxy as _proxy
 
 ACCOUNT = Path("/var/run/secrets/kubernetes.io/serviceaccount")

@@ -14,6 +14,7 @@ from typing import Any, Generic, NamedTuple, TypeAlias, TypeVar
 
 import msgspec
 
+from ovnloom.core.base.renamed import older_name
 from ovnloom.core.kube.compact import CompressedObjects, Interner
 from ovnloom.core.kube.resource import Key, Kind, Metadata, Object, key_of
 from ovnloom.core.kube.wire import version_of
@@ -101,7 +102,7 @@ class Cache(Generic[T]):
         """Whether ``select`` would find anything."""
         return bool(self._indexes[index].get(value))
 
-    finds = has_any  # the older name
+    finds = older_name("finds", has_any)
 
     def select(self, index: str, value: str) -> list[T]:
         """The objects that the kind's *index* finds under *value*. Raises ``LookupError`` if there is no such index."""

@@ -21,14 +21,14 @@ import aiohttp
 import msgspec
 from aiohttp.abc import AbstractStreamWriter
 
-from ovnloom.core.errors import ConfigError
+from ovnloom.core.base.errors import ConfigError
+from ovnloom.core.base.renamed import parameters_also_named
+from ovnloom.core.base.tls_errors import validity_problem
+from ovnloom.core.base.version import version
+from ovnloom.core.base.wait import Signal
 from ovnloom.core.kube import access, proxies
 from ovnloom.core.kube.connections import Answer, Connections, PacedConnector
 from ovnloom.core.kube.reads import Reads
-from ovnloom.core.renamed import parameters_also_named
-from ovnloom.core.tls_errors import validity_problem
-from ovnloom.core.version import version
-from ovnloom.core.wait import Signal
 
 # A connection holds a buffer of this size as long as it lives, and each read allocates as much: with asyncio's 256 KiB the
 # watches and writers of a busy controller took 8 MB. A TLS record is no longer than 16 KiB.

@@ -8,7 +8,7 @@ from typing import Any
 
 import msgspec
 
-from ovnloom.core.errors import ConfigError
+from ovnloom.core.base.errors import ConfigError
 from ovnloom.core.kube.client import ApiError, Client
 from ovnloom.core.kube.resource import Kind
 

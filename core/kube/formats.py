@@ -6,7 +6,7 @@ from collections.abc import Callable
 from datetime import datetime
 from typing import NamedTuple
 
-from ovnloom.core import net
+from ovnloom.core.base import net
 
 
 class Format(NamedTuple):

@@ -9,12 +9,12 @@ from typing import Annotated
 
 import msgspec
 
+from ovnloom.core.base.net import Network, address_range, enclosing_blocks, networks, sloppy_address
 from ovnloom.core.kube import formats
 from ovnloom.core.kube.fields import Field
+from ovnloom.core.kube.names import APPLIED_CIDR, DEFAULT_PROVIDER, OWNER_UID, RESERVED_LABEL, in_ovn, node_group, router_port, switch_port
 from ovnloom.core.kube.resource import Kind, Metadata, Object
 from ovnloom.core.kube.schema import LabelSelector
-from ovnloom.core.names import APPLIED_CIDR, DEFAULT_PROVIDER, OWNER_UID, RESERVED_LABEL, in_ovn, node_group, router_port, switch_port
-from ovnloom.core.net import Network, address_range, enclosing_blocks, networks, sloppy_address
 
 ADDRESS_OR_RANGE = formats.Format("an address or a range", "10.0.0.5 or 10.0.0.5..10.0.0.9", address_range)
 

@@ -11,7 +11,7 @@ from contextlib import suppress
 from ipaddress import IPv4Address, IPv6Address, ip_address, ip_network
 from urllib.parse import SplitResult, urlsplit
 
-from ovnloom.core.errors import ConfigError
+from ovnloom.core.base.errors import ConfigError
 
 SCHEMES = ("http", "https", "socks5", "socks5h")
 _PORTS = {"http": "80", "https": "443"}

@@ -14,8 +14,8 @@ from typing import TYPE_CHECKING, Generic, NamedTuple, TypeVar
 
 import msgspec
 
+from ovnloom.core.base.renamed import also_named
 from ovnloom.core.kube.schema import Conditions, Crd
-from ovnloom.core.renamed import also_named
 
 
 class OwnerReference(msgspec.Struct, rename="camel", frozen=True):

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Any
 
-from ovnloom.core.errors import Invalid, shown
+from ovnloom.core.base.errors import Invalid, shown
 
 FIELDS = ("matchLabels", "matchExpressions")
 OPERATORS = ("In", "NotIn", "Exists", "DoesNotExist")
@@ -40,3 +40,6 @@ def _satisfied(expression: Mapping[str, Any], labels: Mapping[str, str]) -> bool
             return key not in labels
         case _:
             return False
+
+
+NAMESPACE_NAME = "kubernetes.io/metadata.name"

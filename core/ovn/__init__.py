@@ -1,1 +1,1 @@
-__path__.append(f"{__path__[0]}/../renamed/ovn")  # modules under the names that older packages import
+"""Sessions with OVN's databases, the replica of their rows, and transactions."""

@@ -7,10 +7,10 @@ import ssl
 from collections.abc import AsyncIterator, Mapping, Sequence
 from typing import Any
 
+from ovnloom.core.base.tls_errors import CLOSED, explained
 from ovnloom.core.ovn.jsonrpc import BadMessage
 from ovnloom.core.ovn.query import rows
 from ovnloom.core.ovn.remote import TIMEOUT, Tls, connect, endpoints, messages, send
-from ovnloom.core.tls_errors import CLOSED, explained
 
 SERVER_DATABASE = "_Server"
 PROBE_AFTER = 10.0  # seconds of silence

@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING, TypeAlias
 from ovnloom.core.kube.resource import Key
 
 if TYPE_CHECKING:
-    from ovnloom.core.desired.store import DiffTarget
+    from ovnloom.core.ovn.keys import DiffTarget
 
 
 class Ref(str):

@@ -12,8 +12,8 @@ from typing import Any
 import msgspec
 import structlog
 
+from ovnloom.core.base.tls_errors import CLOSED, explained
 from ovnloom.core.ovn.jsonrpc import READ, BadMessage, Frames
-from ovnloom.core.tls_errors import CLOSED, explained
 
 log = structlog.get_logger()
 

@@ -11,10 +11,10 @@ from sys import intern
 from types import MappingProxyType
 from typing import Any, NamedTuple, TypeAlias, cast
 
-from ovnloom.core.desired.values import RowKey
-from ovnloom.core.desired.values import Value as DesiredValue
-from ovnloom.core.multimap import Multimap
+from ovnloom.core.base.multimap import Multimap
 from ovnloom.core.ovn.columns import Atom, Column, Schema, TableSchema, Value
+from ovnloom.core.ovn.keys import RowKey
+from ovnloom.core.ovn.keys import Value as DesiredValue
 from ovnloom.core.ovn.rows import Delta, FormerRow, ReplicaRow, apply_difference, difference
 from ovnloom.core.ovn.schema import CHILD_COLUMNS, OWNER_TAG, TABLES, key_columns, natural_key, own_uuids
 

@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping
 from typing import Any, TypeAlias, cast
 
-from ovnloom.core.desired.values import RowKey
 from ovnloom.core.ovn.columns import Atom, Column, TableSchema, Value
+from ovnloom.core.ovn.keys import RowKey
 from ovnloom.core.ovn.schema import OWNER_TAG
 
 # Per changed column: of a set the elements that came or went, of a map the former value of each changed key

@@ -13,8 +13,8 @@ from hashlib import sha256
 from typing import TYPE_CHECKING, NamedTuple
 from uuid import NAMESPACE_DNS, NAMESPACE_URL, UUID, uuid5
 
-from ovnloom.core.desired.values import RowKey, Value
-from ovnloom.core.renamed import also_named
+from ovnloom.core.base.renamed import also_named
+from ovnloom.core.ovn.keys import RowKey, Value
 
 if TYPE_CHECKING:
     from ovnloom.core.ovn.columns import Schema

@@ -19,15 +19,15 @@ import msgspec
 import structlog
 from aiohttp import web
 
-from ovnloom.core.errors import Invalid, NotYet, Warn, Wrong
+from ovnloom.core.base.errors import Invalid, NotYet, Warn, Wrong
 from ovnloom.core.kube.kinds import PODS, SUBNETS
 from ovnloom.core.kube.resource import Kind, Metadata, Object, key_of
 from ovnloom.core.process import listen
-from ovnloom.core.view import Stale
+from ovnloom.core.reading.objects import Stale
 
 if TYPE_CHECKING:
-    from ovnloom.core.plugins import PluginSet
-    from ovnloom.core.view import View
+    from ovnloom.core.plugin_host.plugins import PluginSet
+    from ovnloom.core.reading.view import View
 
 log = structlog.get_logger()
 

@@ -10,9 +10,9 @@ from collections.abc import Callable, Coroutine
 from typing import TYPE_CHECKING, Any
 
 from ovnloom.core.kube.leader import LEASES, Lease
+from ovnloom.core.kube.names import APPROVED, HELD_DELETIONS
 from ovnloom.core.kube.resource import Key
 from ovnloom.core.kube.writer import NotLeader, Writer
-from ovnloom.core.names import APPROVED, HELD_DELETIONS
 
 if TYPE_CHECKING:
     from ovnloom.core.engine.engine import Engine

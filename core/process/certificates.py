@@ -19,8 +19,8 @@ from uuid import NAMESPACE_URL, uuid5
 
 import msgspec
 
+from ovnloom.core.kube.names import SIGNER
 from ovnloom.core.kube.resource import Kind, Object
-from ovnloom.core.names import SIGNER
 
 DAYS = 90
 NODE_OF_TOKEN = "authentication.kubernetes.io/node-name"

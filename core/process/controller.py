@@ -19,8 +19,9 @@ from typing import Any
 import structlog
 from prometheus_client import REGISTRY, CollectorRegistry
 
+from ovnloom.core.base.limits import MAX_COMPARISONS
 from ovnloom.core.config import Config
-from ovnloom.core.engine.batch import WAITING, Batch, Failure
+from ovnloom.core.engine.batch import Batch
 from ovnloom.core.engine.engine import Engine
 from ovnloom.core.ipam.allocator import Ipam
 from ovnloom.core.kube import crds
@@ -28,18 +29,18 @@ from ovnloom.core.kube.cache import Cache
 from ovnloom.core.kube.callers import Callers
 from ovnloom.core.kube.client import Client
 from ovnloom.core.kube.events import Events
+from ovnloom.core.kube.failure import WAITING, Failure
 from ovnloom.core.kube.leader import LEASES, Lease
 from ovnloom.core.kube.leader_thread import LeaderThread
+from ovnloom.core.kube.names import CONTROLLER
 from ovnloom.core.kube.reflector import Reflector
 from ovnloom.core.kube.resource import Key, Kind, Object
 from ovnloom.core.kube.writer import Writer
-from ovnloom.core.limits import MAX_COMPARISONS
-from ovnloom.core.names import CONTROLLER
 from ovnloom.core.ovn import committer
 from ovnloom.core.ovn.remote import Tls
 from ovnloom.core.ovn.rows import ReplicaRow, changed_keys
 from ovnloom.core.ovn.session import Session
-from ovnloom.core.plugins import PluginSet
+from ovnloom.core.plugin_host.plugins import PluginSet
 from ovnloom.core.process import admission, health, process_metrics
 from ovnloom.core.process.admission import Listener
 from ovnloom.core.process.approvals import Approvals
@@ -47,8 +48,9 @@ from ovnloom.core.process.metrics import ControllerMetrics, KubeOvnNames
 from ovnloom.core.process.plugin_metrics import PluginMetrics
 from ovnloom.core.process.publishing import Publishing
 from ovnloom.core.process.rereading import Rereading, retry_until_answered
-from ovnloom.core.process.workers import WorkerContext, Workers
-from ovnloom.core.view import View
+from ovnloom.core.process.workers import Workers
+from ovnloom.core.reading.contexts import WorkerContext
+from ovnloom.core.reading.view import View
 
 log = structlog.get_logger()
 

@@ -9,11 +9,12 @@ from prometheus_client import REGISTRY, CollectorRegistry, Counter, Histogram, M
 from prometheus_client.core import CounterMetricFamily, GaugeMetricFamily
 from prometheus_client.registry import Collector
 
-from ovnloom.core.engine.batch import WAITING, Batch, Failure
+from ovnloom.core.engine.batch import Batch
 from ovnloom.core.engine.engine import Engine
+from ovnloom.core.kube.failure import WAITING, Failure
 from ovnloom.core.ovn.committer import UnitResult
+from ovnloom.core.plugin_host.unsupported import NOT_SUPPORTED
 from ovnloom.core.process.workers import Workers
-from ovnloom.core.unsupported import NOT_SUPPORTED
 
 BUCKETS = (0.001, 0.0025, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1.0, 2.5, 5.0, 10.0)  # seconds
 

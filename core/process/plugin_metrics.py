@@ -10,8 +10,8 @@ import structlog
 from prometheus_client import REGISTRY, CollectorRegistry, Metric, generate_latest
 from prometheus_client.registry import Collector
 
-from ovnloom.core.plugins import PluginSet
-from ovnloom.core.view import View
+from ovnloom.core.plugin_host.plugins import PluginSet
+from ovnloom.core.reading.view import View
 
 log = structlog.get_logger()
 

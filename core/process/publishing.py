@@ -13,9 +13,9 @@ from ovnloom.core.kube.writer import DEFAULT_RETRY, NotLeader, Writer, WriteResu
 
 if TYPE_CHECKING:
     from ovnloom.core.desired.publish import Write
-    from ovnloom.core.engine.batch import Failure
     from ovnloom.core.engine.engine import Engine
     from ovnloom.core.kube.cache import Cache
+    from ovnloom.core.kube.failure import Failure
     from ovnloom.core.kube.resource import Key, Object
     from ovnloom.core.process.rereading import Rereading
 

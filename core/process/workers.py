@@ -7,134 +7,24 @@ else is affected.
 from __future__ import annotations
 
 import asyncio
-from collections import defaultdict
-from collections.abc import Awaitable, Callable, Mapping
-from datetime import UTC, datetime
-from typing import TYPE_CHECKING, Any, TypeAlias, TypeVar, cast
+from collections.abc import Callable
+from typing import TYPE_CHECKING
 
 import structlog
 
-from ovnloom.core.cluster import CLUSTER_KEY
-from ovnloom.core.desired.host_uplink import UplinkReport
-from ovnloom.core.engine.batch import Failure
-from ovnloom.core.errors import Retry
 from ovnloom.core.kube import backoff
-from ovnloom.core.kube.kinds import NODES
-from ovnloom.core.kube.resource import Key, Kind, Object, key_of
-from ovnloom.core.kube.writer import NotLeader, WriteStatus
-from ovnloom.core.renamed import parameters_also_named
-from ovnloom.core.status import patch as status_patch
-from ovnloom.core.status import status_json
-from ovnloom.core.view import OwnStructs, View
-from ovnloom.core.wait import Signal
+from ovnloom.core.kube.cluster import CLUSTER_KEY
+from ovnloom.core.kube.failure import Failure
+from ovnloom.core.kube.writer import NotLeader
+from ovnloom.core.reading.contexts import Worker, WorkerContext
 
 if TYPE_CHECKING:
-    from ovnloom.core.kube.cache import Cache
-    from ovnloom.core.kube.events import Events
-    from ovnloom.core.kube.writer import Writer
-    from ovnloom.core.plugins import PluginSet
+    from ovnloom.core.plugin_host.plugins import PluginSet
 
 log = structlog.get_logger()
 
-T = TypeVar("T")
 
 STABLE_AFTER = 60.0  # seconds that a worker must have lasted for its end not to count as one more failure
-
-
-class WorkerContext:
-    """What a worker works with. It reads objects, writes their ``status`` and tells their authors; rows come from ``desired_state``."""
-
-    def __init__(self, caches: Mapping[str, Cache[Object]], writer: Writer, report: Callable[[Failure], None] = print) -> None:
-        self._caches, self._writer, self._report = caches, writer, report
-        self._changes: dict[str, Signal] = defaultdict(Signal)
-
-    @parameters_also_named(kind="resource")
-    def changed(self, resource: str) -> None:
-        """For core: an object of *resource* came, went or changed."""
-        if resource in self._changes:
-            self._changes[resource].changed()
-
-    async def wait_for(self, kind: Kind[Any], predicate: Callable[[View], T | None]) -> T:
-        """Calls *predicate* with a ``View`` now and whenever an object of *kind* changes, until it returns something that is not ``None``.
-        Returns that.
-        """
-        return await self._changes[kind.resource].wait_for(lambda: predicate(self._view()))
-
-    def _view(self) -> View:
-        return cast("View", OwnStructs(View(self._caches), self._caches))  # whatever class a worker names for a kind
-
-    async def patch_status(self, kind: Kind[Any], obj: Object, status: Mapping[str, object]) -> None:
-        """Writes these fields of the ``status`` of *obj*; the others stay. Conditions that ``condition`` made get their times, and those of
-        others stay. Raises ``Retry`` if the API server does not take them now.
-        """
-        if not (status := self._with_times(kind, obj, status)):
-            return
-        written = await self._writer.patch(kind, key_of(kind, obj), {"status": status}, subresource="status", uid=obj.metadata.uid)
-        if not written.ok and written.status is not WriteStatus.NOT_FOUND:
-            raise Retry(f"status of {key_of(kind, obj)} was not written: {written.reason}", after=written.after)
-
-    def _with_times(self, kind: Kind[Any], obj: Object, status: Mapping[str, object]) -> Mapping[str, object]:
-        """*status* with whole conditions, and those of others. Without any, if they say what the object has already."""
-        if "conditions" not in status:
-            return status
-        now, generation = datetime.now(UTC).strftime("%Y-%m-%dT%H:%M:%SZ"), obj.metadata.generation
-        held = self._caches[kind.resource].by_key(key_of(kind, obj)) if kind.resource in self._caches else None
-        conditions = {"conditions": status["conditions"]}
-        changed = status_patch(status_json(held or obj) or b"", conditions, now=now, generation=generation) or {"status": {}}
-        return {**{name: value for name, value in status.items() if name != "conditions"}, **changed["status"]}
-
-    @parameters_also_named(sentence="message")
-    def warn(self, kind: Kind[Any], obj: Object, message: str, reason: str = "Invalid") -> None:
-        """Tells the author of *obj* something, by an Event. *reason* is one word in CamelCase. Said again, it is only counted."""
-        self._report(Failure(key_of(kind, obj), reason, message))
-
-    async def sleep(self, seconds: float) -> None:
-        """Waits. Use it instead of ``asyncio.sleep``: in a test ``run_workers`` does not wait, but ends here."""
-        await asyncio.sleep(seconds)
-
-    # Older names, for plugins that were written for them.
-    say = patch_status
-
-    async def until(self, kind: Kind[Any], wish: Callable[[View], T | None]) -> T:
-        return await self.wait_for(kind, wish)
-
-
-class NodeContext(WorkerContext):
-    """What a worker on a node works with: a ``WorkerContext``, with ``wait_for`` and ``sleep``. It knows Nodes, Subnets, the Pods of the
-    node called *node*, and what ``node_kinds`` names.
-
-    ``uplinks`` says, by network, what became of each ``Uplink`` on this node. ``routers`` has, by port, the error of each
-    ``OneArmedRouter``; empty if it runs. It is ``None`` until the agent knows. ``wait_for`` looks again when these change, too.
-    """
-
-    def __init__(self, caches: Mapping[str, Cache[Any]], writer: Writer, events: Events, node: str) -> None:
-        super().__init__(caches, writer)
-        self._events, self.node = events, node
-        self.uplinks: Mapping[str, UplinkReport] = {}
-        self.routers: Mapping[str, str] | None = None
-
-    def uplinks_changed(self) -> None:
-        """For core: ``uplinks`` or ``routers`` has changed."""
-        for signal in self._changes.values():
-            signal.changed()
-
-    async def mark_node(self, *, labels: Mapping[str, str | None], annotations: Mapping[str, str | None]) -> None:
-        """Sets labels and annotations of the worker's own Node; ``None`` removes one.
-
-        Raises ``Retry`` if the API server does not take them now.
-        """
-        patch = {"metadata": {"labels": labels, "annotations": annotations}}
-        written = await self._writer.patch(NODES, Key(NODES.resource, "", self.node), patch)
-        if not written.ok:
-            raise Retry(f"labels of node {self.node} were not written: {written.reason}", after=written.after)
-
-    @parameters_also_named(sentence="message")
-    def warn(self, kind: Kind[Any], obj: Object, message: str, reason: str = "Invalid") -> None:
-        self._events.warn(kind, obj, reason, message)
-
-
-Worker: TypeAlias = Callable[[WorkerContext], Awaitable[None]]
-NodeWorker: TypeAlias = Callable[[NodeContext], Awaitable[None]]
 
 
 class Workers:

@@ -8,16 +8,16 @@ from typing import TYPE_CHECKING, TypeAlias, cast
 
 from msgspec.structs import replace
 
-from ovnloom.core import names
-from ovnloom.core.attachments import leases_of
-from ovnloom.core.cluster import CLUSTER_KEY
+from ovnloom.core.base.net import Network, contains, enclosing_blocks, networks
+from ovnloom.core.base.renamed import older_name, parameters_also_named
+from ovnloom.core.ipam.pod_leases import leases_of
 from ovnloom.core.ipam.ports import previous_addresses
 from ovnloom.core.ipam.ranges import among, of_entries
+from ovnloom.core.kube import names
+from ovnloom.core.kube.cluster import CLUSTER_KEY
 from ovnloom.core.kube.kinds import IPS, NODES, PODS, SUBNETS
 from ovnloom.core.kube.resource import Key
-from ovnloom.core.net import Network, contains, enclosing_blocks, networks
 from ovnloom.core.reading.router_ports import RouterPortReads
-from ovnloom.core.renamed import parameters_also_named
 
 if TYPE_CHECKING:
     from ovnloom.core.desired.values import AddressLease
@@ -288,7 +288,7 @@ class AddressReads(RouterPortReads):
         taken |= ip is not None and (ip.spec.namespace, ip.spec.pod_name) != ("", meta.name)
         return names.distinct_node_port(meta.name) if taken else port
 
-    pool_in_use = parameters_also_named(pool="subnet")(addresses_in_use)  # the older name
+    pool_in_use = older_name("pool_in_use", parameters_also_named(pool="subnet")(addresses_in_use))
 
 
 _Held: TypeAlias = tuple[str, Key, tuple[str, ...]]  # a port, whose it is, and its addresses

@@ -5,9 +5,9 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator, Mapping
 from typing import TYPE_CHECKING, TypeVar
 
-from ovnloom.core import names
+from ovnloom.core.base.renamed import older_name, parameters_also_named
+from ovnloom.core.kube import names
 from ovnloom.core.kube.resource import Kind, Object
-from ovnloom.core.renamed import parameters_also_named
 
 if TYPE_CHECKING:
     from ovnloom.core.kube.cache import Cache
@@ -106,5 +106,5 @@ class ObjectReads:
         except KeyError:
             raise NotWatched(kind.resource) from None
 
-    fresh = require_fresh  # the older name
-    finds = has_any  # the older name
+    fresh = older_name("fresh", require_fresh)
+    finds = older_name("finds", has_any)

@@ -5,17 +5,18 @@ from __future__ import annotations
 from collections.abc import Iterable, Mapping, Sequence
 from typing import TYPE_CHECKING, Any, Literal
 
-from ovnloom.core import names
-from ovnloom.core.engine.selector_set import EACH_OVERLAPPING, WITHOUT_OVERLAP, other_address_set, selector_set, set_name
+from ovnloom.core.base.renamed import older_name
+from ovnloom.core.kube import names
 from ovnloom.core.kube.kinds import NODES
 from ovnloom.core.reading.objects import ObjectReads
+from ovnloom.core.selectors.selector_set import EACH_OVERLAPPING, WITHOUT_OVERLAP, other_address_set, selector_set, set_name
 
 if TYPE_CHECKING:
-    from ovnloom.core.engine.selector_set import SelectorSet
-    from ovnloom.core.engine.selector_sets import SelectorSets
+    from ovnloom.core.base.net import Network
     from ovnloom.core.kube.kinds import Pod
     from ovnloom.core.kube.resource import Key
-    from ovnloom.core.net import Network
+    from ovnloom.core.selectors.selector_set import SelectorSet
+    from ovnloom.core.selectors.selector_sets import SelectorSets
 
 
 class PodSets(ObjectReads):
@@ -190,4 +191,4 @@ class PodSets(ObjectReads):
             others = [other.metadata.name for other in self.select(NODES, "group", names.node_group(node))]
         return names.node_group(node, others)
 
-    numbered_sets = named_port_sets  # the older name
+    numbered_sets = older_name("numbered_sets", named_port_sets)

@@ -6,8 +6,8 @@ from collections import defaultdict
 from collections.abc import Collection, Iterable, Iterator
 from typing import TypeAlias, TypeVar
 
+from ovnloom.core.base.multimap import Multimap
 from ovnloom.core.kube.resource import Key, Kind, Object
-from ovnloom.core.multimap import Multimap
 
 T = TypeVar("T", bound=Object)
 
@@ -94,9 +94,6 @@ def changed_reads(kind: Kind[T], old: T | None, new: T | None) -> Iterator[ReadK
     for index, values in kind.indexes.items():
         for value in {*(values(old) if old else ()), *(values(new) if new else ())}:
             yield ("index", name, index, value)
-
-
-touched = changed_reads  # the older name
 
 
 class Readers(ReaderIndex):

@@ -10,11 +10,11 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping
 from typing import TYPE_CHECKING, cast
 
-from ovnloom.core import names
-from ovnloom.core.desired.values import RowKey
 from ovnloom.core.ipam.ports import PORT_TABLE, ROUTER_PORT_TABLE, router_and_peer
+from ovnloom.core.kube import names
 from ovnloom.core.kube.kinds import IPS, SUBNETS, VPCS
 from ovnloom.core.kube.resource import Object, older_first
+from ovnloom.core.ovn.keys import RowKey
 from ovnloom.core.ovn.schema import OWNER_TAG
 from ovnloom.core.reading.objects import ObjectReads
 

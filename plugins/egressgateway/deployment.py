@@ -19,7 +19,6 @@ from ovnloom.sdk.names import (
     LOGICAL_SWITCH,
     NETWORKS,
     OWNER_UID,
-    TEMPLATE_ANNOTATIONS,
     VNI,
     annotation_for,
 )
@@ -28,6 +27,7 @@ from ovnloom.sdk.workloads import DEPLOYMENTS, TEMPLATE_HASH, Deployment, contai
 if TYPE_CHECKING:
     from ovnloom.plugins.egressgateway.decision import Setup
 
+TEMPLATE_ANNOTATIONS = "ovnloom.io/template-annotations"  # on a workload that the controller runs: the keys that it has given the Pods
 CONTAINER, USER = "gateway", 65534
 DRAIN_SECONDS = 3  # ``sleep`` as the first process ignores SIGTERM, so a replica forwards this long after its traffic has moved
 FRR_FOLDER, START_FRR = "/etc/gateway", "/kube-ovn/start-frr.sh"

@@ -12,11 +12,12 @@ import structlog
 
 from ovnloom.plugins.encryption import changes, switch
 from ovnloom.plugins.encryption.mesh import GRACE, MAX_PAUSE, Mesh, Outcome, switch_folder
+from ovnloom.plugins.encryption.model import ROTATE_KEY, TUNNEL_MODE, WIREGUARD_KEYS
 from ovnloom.plugins.encryption.rules import TABLE
 from ovnloom.plugins.encryption.settings import EncryptionConfig
 from ovnloom.plugins.encryption.trust import Claim
 from ovnloom.sdk import NODES, GaugeMetricFamily, Metric, Node, Plugin, Retry, View, hookimpl
-from ovnloom.sdk.names import ALLOCATED, AWAITED_TABLE, CHASSIS, ROTATE_KEY, TUNNEL_MODE, TUNNEL_OVERHEAD, WIREGUARD_KEYS
+from ovnloom.sdk.names import ALLOCATED, AWAITED_TABLE, CHASSIS, TUNNEL_OVERHEAD
 from ovnloom.sdk.node import HostState, NodeContext, NodeWorker, OvsExternalId
 from ovnloom.sdk.programs import delay
 

@@ -13,6 +13,9 @@ from typing import NamedTuple
 
 import msgspec
 
+WIREGUARD_KEYS = "ovnloom.io/wireguard-keys"  # on Nodes: its public keys, signed with its certificate; written by the agent
+ROTATE_KEY = "ovnloom.io/rotate-key"  # on Nodes: each new value makes the node replace its key
+TUNNEL_MODE = "ovnloom.io/encryption"  # a label of Nodes: whether its tunnels are encrypted; written by the agent
 TUNNEL_PORTS = {"geneve": 6081, "vxlan": 4789}
 DEVICE_PREFIX = "ovn-wg"
 SLOTS = (0, 1)

@@ -16,11 +16,11 @@ from pathlib import Path
 
 from ovnloom.plugins.encryption import kernel, programs, switch
 from ovnloom.plugins.encryption.mesh import FOLDER, switch_folder
-from ovnloom.plugins.encryption.model import DEVICES
+from ovnloom.plugins.encryption.model import DEVICES, ROTATE_KEY, TUNNEL_MODE, WIREGUARD_KEYS
 from ovnloom.plugins.encryption.rules import BRIDGE
 from ovnloom.sdk.commands import configure_log
 from ovnloom.sdk.kubernetes import NODES, ApiError, Client
-from ovnloom.sdk.names import AWAITED_TABLE, ROTATE_KEY, TUNNEL_MODE, TUNNEL_OVERHEAD, WIREGUARD_KEYS
+from ovnloom.sdk.names import AWAITED_TABLE, TUNNEL_OVERHEAD
 
 PEER_GRACE = 3.0  # seconds for the peers to see that this node has no key any more; until then it still decrypts what they send
 

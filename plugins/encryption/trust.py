@@ -17,9 +17,8 @@ from typing import NamedTuple
 import msgspec
 
 from ovnloom.plugins.encryption import programs
-from ovnloom.plugins.encryption.model import DEVICES, SLOTS, Announcement, Peer
+from ovnloom.plugins.encryption.model import DEVICES, SLOTS, WIREGUARD_KEYS, Announcement, Peer
 from ovnloom.plugins.encryption.programs import ProgramError
-from ovnloom.sdk.names import WIREGUARD_KEYS
 
 PURPOSE = "ovnloom wireguard keys 1\n"  # signed with the text: the same key signs in TLS, too
 LONGEST = 8192  # characters of an annotation; a real one has about a sixth of that

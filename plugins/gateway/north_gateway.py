@@ -5,8 +5,9 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from ovnloom.sdk import IPS, SUBNETS, AddressLease, ClusterConfig, Invalid, Pod, Subnet, View, net, shown, tenants
-from ovnloom.sdk.names import ANNOTATION, ROUTERS
+from ovnloom.sdk.names import ANNOTATION
 
+ROUTERS = "ovnloom.io/routers"  # on Subnets: addresses of routers by which pods of all Namespaces may leave, with commas between
 NORTH_GATEWAY = ANNOTATION + "north_gateway"
 
 

@@ -14,9 +14,9 @@ from dataclasses import replace
 
 import msgspec
 
+from ovnloom.plugins.nat.model import NODE_GATEWAY, NODE_GATEWAY_ERROR, NODE_GATEWAY_LABEL
 from ovnloom.plugins.nat.rules import OVN_DNAT_RULES, OVN_FIPS, PROTOCOLS, OvnDnatRuleStatus
 from ovnloom.sdk import NODES, SUBNETS, Kind, Node, Object, Plugin, View, hookimpl, net
-from ovnloom.sdk.names import NODE_GATEWAY, NODE_GATEWAY_ERROR, NODE_GATEWAY_LABEL
 from ovnloom.sdk.node import HostState, NftRule, NodeContext, NodeWorker, OneArmedRouter, Translation
 
 FORWARDED_PORTS, WHOLE_ADDRESSES = 300, 301  # priorities of rules

@@ -5,8 +5,11 @@ from __future__ import annotations
 from typing import Annotated
 
 from ovnloom.sdk import CelRule, Crd, Field, Fields, Kind, Object, Status, formats, net
-from ovnloom.sdk.names import port_without_pod
+from ovnloom.sdk.names import ANNOTATION, port_without_pod
 
+NODE_GATEWAY = "ovnloom.io/gateway"  # on Nodes: the next hop that it runs in an external Subnet, as JSON
+NODE_GATEWAY_LABEL = ANNOTATION + "node-ext-gw"  # "true" while it runs that, "false" afterwards; written by the agent
+NODE_GATEWAY_ERROR = "ovnloom.io/gateway-error"  # on Nodes: why it cannot; written by the agent
 NAT, ROUTER_PORT, SWITCH_PORT = "nat", "lrp", "lsp"
 SAME_TYPE = CelRule(
     "(has(self.type) && self.type != '' ? self.type : 'nat') == (has(oldSelf.type) && oldSelf.type != '' ? oldSelf.type : 'nat')",

@@ -11,7 +11,7 @@ from dataclasses import replace
 import msgspec
 
 from ovnloom.plugins.nat.eips import lease_of
-from ovnloom.plugins.nat.model import OVN_EIPS, SWITCH_PORT, OvnEip
+from ovnloom.plugins.nat.model import NODE_GATEWAY, NODE_GATEWAY_ERROR, NODE_GATEWAY_LABEL, OVN_EIPS, SWITCH_PORT, OvnEip
 from ovnloom.sdk import (
     NODES,
     VPCS,
@@ -28,7 +28,7 @@ from ovnloom.sdk import (
     key_of,
     net,
 )
-from ovnloom.sdk.names import CHASSIS, NODE_GATEWAY, NODE_GATEWAY_ERROR, NODE_GATEWAY_LABEL, report_key
+from ovnloom.sdk.names import CHASSIS, report_key
 from ovnloom.sdk.node import OneArmedRouter
 from ovnloom.sdk.routes import untracked_at_localnet
 from ovnloom.sdk.uplinks import provider_network, why_node_is_cut_off

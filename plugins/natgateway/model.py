@@ -10,6 +10,7 @@ from msgspec.structs import replace
 from ovnloom.sdk import Crd, Field, Fields, Kind, Object, Status, formats, net
 from ovnloom.sdk.names import ANNOTATION, port_without_pod
 
+ACTIVE_POD = "ovnloom.io/active-pod"  # on an object with several Pods: the name of the one that serves
 GATEWAY_OF_POD = ANNOTATION + "vpc_nat_gw"  # on Pods: the name of their VpcNatGateway
 INITIALIZED = ANNOTATION + "vpc_nat_gw_init"  # on Pods: "true" when they have their rules. Kube-OVN's tools wait for it
 EIP_OF_RULE = ANNOTATION + "vpc_eip"  # on rules: the name of their IptablesEIP

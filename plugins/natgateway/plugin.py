@@ -11,6 +11,7 @@ from ovnloom.plugins.natgateway import config, eips, explain, gateways, pod_conf
 from ovnloom.plugins.natgateway.config import CONFIG_MAPS, ConfigMap
 from ovnloom.plugins.natgateway.decision import Conflict, Waiting, decide
 from ovnloom.plugins.natgateway.model import (
+    ACTIVE_POD,
     BGP,
     EIP_OF_RULE,
     EIPS,
@@ -54,7 +55,7 @@ from ovnloom.sdk import (
     key_of,
     net,
 )
-from ovnloom.sdk.names import ACTIVE_POD, ANNOTATION, APPLIED_SPEC, LONGEST_LABEL, NO_ATTACHMENT, truncate_with_hash
+from ovnloom.sdk.names import ANNOTATION, APPLIED_SPEC, LONGEST_LABEL, NO_ATTACHMENT, truncate_with_hash
 from ovnloom.sdk.routes import ROUTED_VPCS
 from ovnloom.sdk.uplinks import VLANS
 from ovnloom.sdk.workloads import DEPLOYMENTS

@@ -26,16 +26,16 @@ from ovnloom.sdk.names import (
     DEFAULT_PROVIDER,
     IP_ADDRESS,
     LOGICAL_SWITCH,
-    MOUNTED_CONFIG,
-    MOUNTED_PASSWORD,
     NETWORKS,
     OWNER_UID,
-    WRITTEN_KEYS,
     annotation_for,
 )
 from ovnloom.sdk.uplinks import member_labels
 from ovnloom.sdk.workloads import DEPLOYMENTS, TEMPLATE_HASH, Workload, container_security, owner_reference, unprivileged_pod
 
+WRITTEN_KEYS = "ovnloom.io/written-keys"  # on the controller's workloads: a merge patch has to name the keys that go
+# On Pods that see these annotations as files.
+MOUNTED_CONFIG, MOUNTED_PASSWORD = "ovnloom.io/mounted-config", "ovnloom.io/mounted-password"
 PLUGIN = "natgateway"
 LABEL = ANNOTATION + "vpc-nat-gw"
 USER = 65532

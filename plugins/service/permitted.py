@@ -9,10 +9,12 @@ from typing import TYPE_CHECKING
 
 from ovnloom.plugins.service.model import VPC, Service
 from ovnloom.sdk import NAMESPACES, Namespace, net, shown, tenants
-from ovnloom.sdk.names import EXTERNAL_IPS, LOGICAL_ROUTER
+from ovnloom.sdk.names import LOGICAL_ROUTER
 
 if TYPE_CHECKING:
     from ovnloom.sdk import ClusterConfig, View
+
+EXTERNAL_IPS = "ovnloom.io/allow-external-ips"  # blocks out of which Services may have externalIPs; on our Namespace: those of all others
 
 
 def allowed_annotations(service: Service, view: View, cluster: ClusterConfig) -> Mapping[str, str]:

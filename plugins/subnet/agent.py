@@ -4,12 +4,12 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Iterator
 
-from ovnloom.plugins.subnet.networks import addresses_of_node, unreachable_pods
+from ovnloom.plugins.subnet.networks import TUNNEL_NETWORK, addresses_of_node, unreachable_pods
 from ovnloom.plugins.subnet.node_network import routable_blocks
 from ovnloom.plugins.subnet.routes import extra_routes
 from ovnloom.plugins.subnet.settings import SubnetConfig
 from ovnloom.sdk import NODES, PODS, SUBNETS, Invalid, Kind, Node, Object, Plugin, Pod, Subnet, View, hookimpl
-from ovnloom.sdk.names import ALLOCATED, CIDR, DEFAULT_GATEWAY, DEFAULT_ROUTE, IP_ADDRESS, LOGICAL_SWITCH, ROUTES, TUNNEL_NETWORK
+from ovnloom.sdk.names import ALLOCATED, CIDR, DEFAULT_GATEWAY, DEFAULT_ROUTE, IP_ADDRESS, LOGICAL_SWITCH, ROUTES
 from ovnloom.sdk.net import Network, networks
 from ovnloom.sdk.node import NODE_LINK, HostState, NftRule, NftSet, PortExternalId, Route, TunnelAddress, routes_to_pods
 

@@ -4,7 +4,7 @@ supports.
 ``REFUSE``: without the field the object would be open, in another network, or have another address than its author wants. ``IGNORE``: it
 works, but lacks a feature. Fields of Kube-OVN that are not listed are supported here, or need nothing without their plugin
 (``disableInterConnection``).
-Annotations that are listed neither here nor in ``core/names.py`` are unknown.
+Annotations that are listed neither here nor in ``core/kube/names.py`` are unknown.
 """
 
 from __future__ import annotations

@@ -8,9 +8,10 @@ from __future__ import annotations
 from ovnloom.plugins.subnet import reservations
 from ovnloom.plugins.subnet.kubevirt import VIRTUAL_MACHINES
 from ovnloom.plugins.subnet.machines import pods_of_machine
+from ovnloom.plugins.subnet.model import KEPT_FOR
 from ovnloom.plugins.subnet.owners import is_in
 from ovnloom.sdk import PODS, STATEFULSETS, AddressRequest, Ip, Key, StatefulSet, View, register_limit
-from ovnloom.sdk.names import DEFAULT_PROVIDER, KEPT_FOR, machine_of
+from ovnloom.sdk.names import DEFAULT_PROVIDER, machine_of
 
 KEPT = register_limit("Namespace", "its StatefulSets and VirtualMachines", "addresses kept for pods that are gone", 1_000)
 

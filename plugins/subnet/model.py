@@ -13,6 +13,7 @@ from ovnloom.sdk.names import DEFAULT_PROVIDER, OUTSIDE, in_ovn
 from ovnloom.sdk.net import complete_gateway, family
 from ovnloom.sdk.net import networks as blocks
 
+KEPT_FOR = "ovnloom.io/kept-for"  # on IP objects: the uid of the StatefulSet whose next pod of this name gets the address
 MAX_NAMED = 5  # holders of addresses in a message
 
 

@@ -11,6 +11,7 @@ import msgspec
 from ovnloom.sdk import NODES, Node, Subnet, View, net, register_limit, shown
 from ovnloom.sdk.names import ANNOTATION, TUNNEL_ADDRESSES
 
+TUNNEL_NETWORK = "ovnloom.io/tunnel-network"  # on pods whose Subnet has one of its own, so that agents are asked about no others
 NODE_NETWORKS = ANNOTATION + "node_networks"  # on Nodes: {"storage": "192.0.2.7"}
 MAX_NAMED = 5  # networks in a message
 NETWORKS = register_limit("Node", f"annotation {NODE_NETWORKS}", "networks", 8)  # between two nodes there are tunnels from each to each

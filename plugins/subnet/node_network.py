@@ -8,7 +8,9 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from ovnloom.sdk import NODES, ClusterConfig, Subnet, View, net, readable
-from ovnloom.sdk.names import APPLIED_CIDR, ROUTED_BY_NODES, TUNNEL_ADDRESSES
+from ovnloom.sdk.names import APPLIED_CIDR, TUNNEL_ADDRESSES
+
+ROUTED_BY_NODES = "ovnloom.io/routed-by-nodes"  # on Subnets: "false" if the last good spec gives nodes no route to its pods
 
 
 def errors(subnet: Subnet, view: View, cluster: ClusterConfig) -> Iterator[str]:

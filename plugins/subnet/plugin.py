@@ -15,6 +15,9 @@ from ovnloom.plugins.subnet.chassis import requested_chassis
 from ovnloom.plugins.subnet.fields import FIELDS
 from ovnloom.plugins.subnet.kubevirt import INSTANCES, MIGRATION_JOB, MIGRATIONS, VIRTUAL_MACHINES, Instance, VirtualMachine
 from ovnloom.plugins.subnet.metrics import of_subnets
+from ovnloom.plugins.subnet.model import KEPT_FOR
+from ovnloom.plugins.subnet.networks import TUNNEL_NETWORK
+from ovnloom.plugins.subnet.node_network import ROUTED_BY_NODES
 from ovnloom.plugins.subnet.overlap import BLOCK_INDEXES, overlapping_subnets, precedence
 from ovnloom.plugins.subnet.owners import ACTIVATION_STRATEGY, pods_of_port, stateful_set_of
 from ovnloom.plugins.subnet.pod_request import pod_request, why_never_given, why_no_family
@@ -74,15 +77,12 @@ from ovnloom.sdk.names import (
     IP_ADDRESS,
     IP_FAMILY,
     IP_POOL,
-    KEPT_FOR,
     LOGICAL_SWITCH,
     MAC_ADDRESS,
     MACHINE_PODS,
     MAY_ROUTE,
-    ROUTED_BY_NODES,
     ROUTES,
     TENANTS,
-    TUNNEL_NETWORK,
     VXLAN_PORTS,
     in_ovn,
     machine_of,

@@ -7,7 +7,7 @@ from hashlib import sha256
 
 from msgspec.structs import replace
 
-from ovnloom.plugins.subnet.model import gateways_with_prefix
+from ovnloom.plugins.subnet.model import KEPT_FOR, gateways_with_prefix
 from ovnloom.plugins.subnet.reservations import pod_of
 from ovnloom.sdk import (
     PODS,
@@ -37,7 +37,6 @@ from ovnloom.sdk.names import (
     EXCLUDE_IPS,
     GATEWAY,
     IP_ADDRESS,
-    KEPT_FOR,
     LOGICAL_ROUTER,
     LOGICAL_SWITCH,
     MAC_ADDRESS,

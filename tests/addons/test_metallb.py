@@ -10,10 +10,10 @@ from pathlib import Path
 
 import pytest
 
-from ovnloom.core.names import EXTERNAL_SUBNET, LOAD_BALANCER_CLASS
 from ovnloom.sandbox import addons, datacentre
 from ovnloom.sandbox.command import run
 from ovnloom.sandbox.plan import OUTSIDE, in_vlan, management, number_of
+from ovnloom.sdk.names import EXTERNAL_SUBNET, LOAD_BALANCER_CLASS
 from tests.addons.helpers import applied, client_of, custom, example, reaches, server
 from tests.e2e.cluster import PORT, Cluster, Json, curl, subnet_spec
 from tests.functional.speaker.routers import Bird, remove, root

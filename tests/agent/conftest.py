@@ -14,14 +14,15 @@ from ovnloom.agent.condition import Conditions, NodeWithConditions
 from ovnloom.agent.main import Agent, Options
 from ovnloom.agent.server import cni_application, serve_cni
 from ovnloom.agent.veth import host_end
+from ovnloom.core.base.wait import Signal
 from ovnloom.core.config import Config
 from ovnloom.core.kube.access import Access
 from ovnloom.core.kube.client import Client
 from ovnloom.core.kube.kinds import Ip, IpSpec, NodeAddress, Pod, PodStatus, Subnet, SubnetSpec
+from ovnloom.core.kube.names import OWNER_UID
 from ovnloom.core.kube.resource import Metadata
-from ovnloom.core.names import OWNER_UID
-from ovnloom.core.plugins import AGENT, load
-from ovnloom.core.wait import Signal
+from ovnloom.core.plugin_host.loading import load
+from ovnloom.core.plugin_host.plugins import AGENT
 from tests.agent.node import Node as TestNode
 from tests.agent.node import need_node, node, pod_namespace
 

@@ -6,8 +6,9 @@ import pytest
 
 from ovnloom.agent.attachment import PublishedAttachment, attachment_of
 from ovnloom.core.kube.kinds import Ip, Pod
+from ovnloom.core.kube.names import IP_ADDRESS, NETWORKS, OWNER_UID
 from ovnloom.core.kube.resource import Metadata, OwnerReference
-from ovnloom.core.names import IP_ADDRESS, MACHINE_PODS, NETWORKS, OWNER_UID
+from ovnloom.sdk.names import MACHINE_PODS
 
 
 def test_the_addresses_of_a_running_pod_are_those_that_it_started_with() -> None:

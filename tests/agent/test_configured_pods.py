@@ -24,7 +24,8 @@ from ovnloom.core.config import ClusterConfig, Config
 from ovnloom.core.hooks import AgentHooks
 from ovnloom.core.kube.client import Client
 from ovnloom.core.kube.wire import decode
-from ovnloom.core.plugins import AGENT, NoSettings, PluginSet, load
+from ovnloom.core.plugin_host.loading import load
+from ovnloom.core.plugin_host.plugins import AGENT, NoSettings, PluginSet
 from ovnloom.sdk import IPS, POD_CONFIGS, PODS, SUBNETS, ExtraInterface, Kind, Plugin, PodConfig, hookimpl
 from ovnloom.sdk.names import CONFIGURED_BY, NETWORKS
 from ovnloom.sdk.node import Address, ForEntry, InterfaceAddresses, NextHop, NftElement, NftMap, PodNetworkState, PodRoute, Sysctl

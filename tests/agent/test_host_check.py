@@ -12,7 +12,7 @@ from ovnloom.agent.condition import NodeWithConditions
 from ovnloom.agent.firewall_probe import Tunnel
 from ovnloom.agent.host_check import HostCheck, tunnel_of
 from ovnloom.core.kube.resource import Metadata
-from ovnloom.core.names import TUNNEL_ADDRESSES, TUNNEL_OVERHEAD
+from ovnloom.sdk.names import TUNNEL_ADDRESSES, TUNNEL_OVERHEAD
 from tests.agent.conftest import PATIENCE, Bed
 from tests.agent.node import need_node, sh, wait
 from tests.agent.test_forwarding import old_iptables

@@ -7,15 +7,16 @@ from typing import Any
 
 import pytest
 
+from ovnloom.core.base.errors import ConfigError
 from ovnloom.core.config import ClusterConfig, Config
 from ovnloom.core.desired.host import Address, HostState, Link, NftRule, NftSet, OvsPort, Route, Sysctl
-from ovnloom.core.errors import ConfigError
 from ovnloom.core.kube.cache import Cache
 from ovnloom.core.kube.kinds import NODES, SUBNETS, Node, NodeAddress, NodeStatus, Subnet, SubnetSpec
+from ovnloom.core.kube.names import TENANTS
 from ovnloom.core.kube.resource import Metadata
-from ovnloom.core.names import TENANTS
-from ovnloom.core.plugins import AGENT, load
-from ovnloom.core.view import View
+from ovnloom.core.plugin_host.loading import load
+from ovnloom.core.plugin_host.plugins import AGENT
+from ovnloom.core.reading.view import View
 
 NOTES = {
     "allocated": "true",

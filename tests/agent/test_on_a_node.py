@@ -16,9 +16,9 @@ from ovnloom.core.config import ClusterConfig
 from ovnloom.core.desired.host import HostState, Route
 from ovnloom.core.hooks import AgentHooks, hookimpl
 from ovnloom.core.kube.kinds import PODS, Pod
-from ovnloom.core.names import MAY_ROUTE
-from ovnloom.core.plugins import NoSettings, Plugin, PluginSet
-from ovnloom.core.view import View
+from ovnloom.core.plugin_host.plugins import NoSettings, Plugin, PluginSet
+from ovnloom.core.reading.view import View
+from ovnloom.sdk.names import MAY_ROUTE
 from tests.agent.conftest import PATIENCE, POD_NOTES, Answer, Bed, meta, running
 from tests.agent.node import Node, advertise_router, in_namespace, pod_namespace, sh, wait
 

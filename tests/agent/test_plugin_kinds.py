@@ -20,7 +20,7 @@ from ovnloom.core.kube.access import Access
 from ovnloom.core.kube.client import Client
 from ovnloom.core.kube.resource import Metadata
 from ovnloom.core.kube.wire import decode
-from ovnloom.core.plugins import NoSettings, PluginSet
+from ovnloom.core.plugin_host.plugins import NoSettings, PluginSet
 from ovnloom.sdk import NAMESPACES, PODS, Kind, Object, Plugin, Pod, PodSpec, View, hookimpl
 from ovnloom.sdk.node import HostState, NodeContext, Route, Sysctl
 from tests.core.kube.test_misbehaving import serving

@@ -21,8 +21,9 @@ from ovnloom.core.kube.access import Access
 from ovnloom.core.kube.client import Client
 from ovnloom.core.kube.kinds import NAMESPACES, Namespace, Pod
 from ovnloom.core.kube.resource import Kind, Metadata, Object
-from ovnloom.core.plugins import AGENT, NoSettings, Plugin, PluginSet, load
-from ovnloom.core.view import View
+from ovnloom.core.plugin_host.loading import load
+from ovnloom.core.plugin_host.plugins import AGENT, NoSettings, Plugin, PluginSet
+from ovnloom.core.reading.view import View
 from ovnloom.plugins.qos import kernel
 from ovnloom.sdk.node import HostState, NodeContext, NodeWorker, OvsQos, Sysctl
 from tests.agent.conftest import PATIENCE, Bed, running

@@ -9,8 +9,8 @@ from types import SimpleNamespace
 import pytest
 
 from ovnloom.agent import ra_guard
+from ovnloom.core.base.wait import Signal
 from ovnloom.core.desired.host import BRIDGE
-from ovnloom.core.wait import Signal
 
 
 async def test_a_switch_that_hangs_up_is_asked_less_and_less_often(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:

@@ -15,11 +15,14 @@ import pytest
 
 from ovnloom.agent import conflist
 from ovnloom.agent.main import Agent, Options, run
-from ovnloom.core import packages
 from ovnloom.core.config import Config
 from ovnloom.core.kube.client import Client
-from ovnloom.core.names import NODE_GATEWAY, NODE_GATEWAY_LABEL, OWNER_UID, POD_MTU, TUNNEL_ADDRESSES, USERSPACE_DATAPATH
-from ovnloom.core.plugins import AGENT, load
+from ovnloom.core.kube.names import OWNER_UID
+from ovnloom.core.plugin_host import packages
+from ovnloom.core.plugin_host.loading import load
+from ovnloom.core.plugin_host.plugins import AGENT
+from ovnloom.plugins.nat.model import NODE_GATEWAY, NODE_GATEWAY_LABEL
+from ovnloom.sdk.names import POD_MTU, TUNNEL_ADDRESSES, USERSPACE_DATAPATH
 from tests.agent.conftest import NODE_NOTES, PATIENCE, POD_NOTES, P
 from tests.agent.node import Node, sh, wait
 from tests.functional.apiserver import ApiServer, crds

@@ -20,7 +20,7 @@ from typing import Any, NamedTuple
 
 import aiohttp
 
-from ovnloom.core.names import OWNER_UID
+from ovnloom.core.kube.names import OWNER_UID
 from tests.agent.node import Node, node, pod_namespace
 from tests.functional.apiserver import ApiServer, crds, running
 

@@ -31,13 +31,13 @@ STAGES = {
     "core/desired/diff.py": "diff",
     "core/ovn/": "OVSDB: replica, transactions",
     "core/ipam/": "addresses",
-    "core/view.py": "who reads what",
+    "core/reading/view.py": "who reads what",
     "core/reading/": "who reads what",
     "core/engine/selector_": "selector sets",
-    "core/engine/set_membership.py": "selector sets",
+    "core/selectors/set_membership.py": "selector sets",
     "core/": "engine",
     "plugins/": "plugins",
-    "core/plugins.py": "plugins",
+    "core/plugin_host/plugins.py": "plugins",
 }
 
 seen: collections.Counter[str] = collections.Counter()

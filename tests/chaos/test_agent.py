@@ -15,7 +15,7 @@ from urllib.error import HTTPError
 
 import pytest
 
-from ovnloom.core.names import OWNER_UID
+from ovnloom.core.kube.names import OWNER_UID
 from tests.agent.conftest import NODE_NOTES, POD_NOTES, P
 from tests.agent.node import Node, need_node, node, pod_namespace, sh
 from tests.chaos import northbound

@@ -22,8 +22,8 @@ from pathlib import Path
 from typing import Any
 
 from ovnloom.cli import main
-from ovnloom.core import plugins
 from ovnloom.core.config import Config
+from ovnloom.core.plugin_host import loading, plugins
 
 SIOCETHTOOL = 0x8946
 PR_SET_PDEATHSIG = 1
@@ -31,7 +31,7 @@ RTM_GET = 2  # of the four that each kind of message has: new, delete, get, set
 
 libc = ctypes.CDLL(None)
 for group in (plugins.CONTROLLER, plugins.AGENT):
-    plugins.load(group, Config())
+    loading.load(group, Config())
 gc.freeze()  # else the garbage collector of each child would touch, and so copy, all these pages
 
 

@@ -13,7 +13,7 @@ from typer.testing import CliRunner
 
 from ovnloom.cli import plugin_commands
 from ovnloom.cli.main import app, main
-from ovnloom.core.errors import ConfigError
+from ovnloom.core.base.errors import ConfigError
 
 GOOD = '''
 from pydantic import Field

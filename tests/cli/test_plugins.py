@@ -14,9 +14,10 @@ import pytest
 from typer.testing import CliRunner
 
 from ovnloom.cli import plugins
+from ovnloom.core.base.errors import ConfigError
 from ovnloom.core.config import ClusterConfig, Config
-from ovnloom.core.errors import ConfigError
-from ovnloom.core.plugins import CONTROLLER, PluginSet, load
+from ovnloom.core.plugin_host.loading import load
+from ovnloom.core.plugin_host.plugins import CONTROLLER, PluginSet
 from ovnloom.sdk import PODS, Kind, Object, Plugin, Status, conventions, hookimpl
 from tests.conventions.repository import ROOT
 from tests.workshop import Workshop

@@ -8,20 +8,20 @@ import pytest
 from ovnloom.cli.trace import command, report
 from ovnloom.cli.trace.comparison import ComparedResult, TraceComparison, Tracer, by_tunnel
 from ovnloom.cli.trace.ends import TraceRequest
+from ovnloom.cli.trace.flows import Answer
+from ovnloom.cli.trace.live import Binding, Database
+from ovnloom.cli.trace.network import LogicalNetwork
 from ovnloom.cli.trace.question import Resolver
-from ovnloom.core.errors import Invalid
-from ovnloom.core.names import NETWORKS
-from ovnloom.core.net import address
-from ovnloom.core.testing import FakeCluster, cluster_with, pod
-from ovnloom.core.trace.flows import Answer
-from ovnloom.core.trace.live import Binding, Database
-from ovnloom.core.trace.network import LogicalNetwork
-from ovnloom.core.trace.walk import Verdict
+from ovnloom.cli.trace.walk import Verdict
+from ovnloom.core.base.errors import Invalid
+from ovnloom.core.base.net import address
+from ovnloom.core.kube.names import NETWORKS
 from ovnloom.plugins.acl.plugin import AclPlugin
 from ovnloom.plugins.node.plugin import NodePlugin
 from ovnloom.plugins.service.plugin import ServicePlugin
 from ovnloom.plugins.subnet.plugin import SubnetPlugin
 from ovnloom.plugins.vpc.plugin import VpcPlugin
+from ovnloom.sdk.testing import FakeCluster, cluster_with, pod
 from tests.plugins.acl.words import network_policy, node, security_group, subnet
 from tests.plugins.service.words import endpoint, piece, service
 from tests.plugins.subnet.test_attachments import network

@@ -12,12 +12,13 @@ import pytest
 from ovnloom.cli.trace import batch, command, report
 from ovnloom.cli.trace.comparison import Tracer
 from ovnloom.cli.trace.ends import TraceRequest
+from ovnloom.cli.trace.live import Database
+from ovnloom.cli.trace.network import LogicalNetwork
 from ovnloom.cli.trace.question import Resolver
 from ovnloom.core.config import ClusterConfig, Config
-from ovnloom.core.names import IP_ADDRESS, LOGICAL_SWITCH
-from ovnloom.core.plugins import CONTROLLER, load
-from ovnloom.core.trace.live import Database
-from ovnloom.core.trace.network import LogicalNetwork
+from ovnloom.core.kube.names import IP_ADDRESS, LOGICAL_SWITCH
+from ovnloom.core.plugin_host.loading import load
+from ovnloom.core.plugin_host.plugins import CONTROLLER
 from ovnloom.sdk.testing import FakeCluster, pod
 from tests.plugins.acl.words import network_policy
 from tests.plugins.egressgateway import objects as egress

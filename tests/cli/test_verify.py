@@ -13,7 +13,7 @@ from typer.testing import CliRunner
 
 from ovnloom.cli.main import app
 from ovnloom.cli.verify.expectations import read
-from ovnloom.core.errors import ConfigError
+from ovnloom.core.base.errors import ConfigError
 
 PAGE = Path(__file__).parents[2] / "docs" / "verify.md"
 FILES = dict(re.findall(r"```(?:text|yaml)\n# (\S+)\n(.*?)```", PAGE.read_text(), re.DOTALL))

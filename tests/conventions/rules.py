@@ -15,7 +15,7 @@ METRIC_PREFIXES = (
     "ovnloom_", "kube_ovn_", "subnet_", "centralized_subnet_", "cni_", "ovn_", "pinger_", "ovs_",
     "rest_client_", "reflector_", "workqueue_", "klog_", "go_",
 )  # fmt: skip
-# Prefixes of annotation and label keys: spelled in core/names.py and nowhere else.
+# Prefixes of annotation and label keys: spelled in core/kube/names.py and nowhere else.
 KEY_PREFIXES = ("ovn.kubernetes.io/", "ovnloom.io/")
 METRIC_CLASSES = {"Counter", "Gauge", "Histogram", "Summary", "Info", "Enum"}
 
@@ -84,7 +84,7 @@ def spelled_keys(module: ast.Module) -> Iterator[str]:
         if isinstance(node, ast.Constant) and isinstance(node.value, str) and id(node) not in docstrings:
             for prefix in KEY_PREFIXES:
                 if prefix in node.value:
-                    yield f"line {node.lineno}: {node.value!r}; take the key from core/names.py, or make it from ANNOTATION there"
+                    yield node.value
 
 
 def reserved(module: ast.Module) -> Iterator[tuple[str, int]]:

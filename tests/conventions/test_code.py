@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import ast
+from collections import Counter
 from pathlib import Path
 
 from tests.conventions import repository, rules
@@ -38,7 +39,7 @@ def test_imports_are_absolute() -> None:
 
 # Started by name, or there for others' tests.
 STARTED = {
-    "ovnloom.core.testing",
+    "ovnloom.core.ovn.priorities",
     "ovnloom.plugins.encryption.remove",
     "ovnloom.plugins.interconnect.controller",
     "ovnloom.plugins.monitor.commands",
@@ -61,7 +62,7 @@ def test_no_module_lies_idle() -> None:
                 imported |= {alias.name for alias in node.names}
     modules = {p: "ovnloom." + ".".join(p.with_suffix("").parts) for p in repository.python("core", "agent", "cli", "plugins")}
     entries = {f"ovnloom.plugins.{name}.{module}" for name in repository.plugins() for module in ("plugin", "agent")}
-    modules = {p: name for p, name in modules.items() if not p.is_relative_to("core/renamed") and p.name != "__init__.py"}
+    modules = {p: name for p, name in modules.items() if p.name != "__init__.py"}
     idle = [str(p) for p, name in modules.items() if name not in imported | STARTED | entries]
     assert not idle, idle
 
@@ -76,9 +77,9 @@ def test_no_feature_has_its_name_in_core() -> None:
 
 def test_keys_are_spelled_once() -> None:
     alone = Path("cli/kubectl_ko")  # runs on users' machines without the rest
-    paths = [p for p in repository.python("core", "plugins", "agent", "cli") if p != Path("core/names.py") and alone not in p.parents]
-    found = {p: list(rules.spelled_keys(repository.tree(p))) for p in paths}
-    assert not faults(found), faults(found)
+    paths = [p for p in repository.python("core", "sdk", "plugins", "agent", "cli") if alone not in p.parents]
+    counts = Counter(key for path in paths for key in rules.spelled_keys(repository.tree(path)))
+    assert not [key for key, count in counts.items() if count > 1], "a key that several parts share belongs in sdk/names.py"
 
 
 # Reserved by two plugins for one purpose: reserve_priority compares that. Ways out of the cluster, and traffic of Subnets and nodes.

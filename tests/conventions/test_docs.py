@@ -8,8 +8,9 @@ from pathlib import Path
 
 import pytest
 
-from ovnloom.core import config, plugins
+from ovnloom.core import config
 from ovnloom.core.config import ClusterConfig, Config
+from ovnloom.core.plugin_host import loading, plugins
 from ovnloom.sdk.conventions import settings_faults
 from tests.conventions import repository, rules
 
@@ -64,8 +65,8 @@ def test_what_is_named_exists(page: Path) -> None:
 
 
 def test_a_missing_name_is_seen() -> None:
-    text = "`core/view.py:View.warn` `cni/shim.c:main` `core/nowhere.py` `core/view.py:View.nothing` `cni/shim.c:nothing`"
-    assert missing(text) == ["core/nowhere.py", "core/view.py:View.nothing", "cni/shim.c:nothing"]
+    text = "`core/reading/view.py:View.warn` `cni/shim.c:main` `core/nowhere.py` `core/reading/view.py:View.nothing` `cni/shim.c:nothing`"
+    assert missing(text) == ["core/nowhere.py", "core/reading/view.py:View.nothing", "cni/shim.c:nothing"]
 
 
 def test_the_way_of_a_pod_names_functions() -> None:
@@ -129,4 +130,4 @@ def test_the_configuration_page_is_complete(tmp_path: Path) -> None:
         file = tmp_path / "ovnloom.yaml"
         file.write_text(block)
         for group in (plugins.CONTROLLER, plugins.AGENT):
-            assert plugins.load(group, config.load(file)).plugins
+            assert loading.load(group, config.load(file)).plugins

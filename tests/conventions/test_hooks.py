@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import ast
-import inspect
 import re
 from functools import cache
 
@@ -12,6 +11,7 @@ import pytest
 from ovnloom.core import hooks
 from tests.conventions import repository, signatures
 
+MANUAL = repository.sections(repository.text("docs/hooks.md"))
 HOOKS = [(side, name) for side in signatures.SIDES for name in signatures.names(side)]
 every_hook = pytest.mark.parametrize(("side", "name"), HOOKS, ids=[name for _, name in HOOKS])
 
@@ -22,13 +22,13 @@ def version(text: str) -> tuple[int, ...]:
 
 @every_hook
 def test_documented(side: type, name: str) -> None:
-    examples = repository.blocks(inspect.getdoc(vars(side)[name]) or "", "python")
-    assert any(f"def {name}(self" in example for example in examples), f"the docstring of {name} has no example of it"
+    examples = repository.blocks(MANUAL[name], "python")
+    assert any(f"def {name}(self" in example for example in examples), f"docs/hooks.md has no example of {name}"
 
 
 @every_hook
 def test_dated(side: type, name: str) -> None:
-    added = re.search(r"\.\. versionadded:: (\d+\.\d+)$", inspect.getdoc(vars(side)[name]) or "", re.M)
+    added = re.search(r"\(since API (\d+\.\d+)\)", MANUAL[name])
     assert added, f"{name} does not say since when it is there"
     assert version(added[1]) <= version(hooks.API_VERSION)
 
@@ -51,7 +51,7 @@ def test_tested(side: type, name: str) -> None:
 
 
 def test_no_section_without_a_hook() -> None:
-    assert list(repository.sections(repository.text("docs/hooks.md"))) == list(dict.fromkeys(name for _, name in HOOKS))
+    assert list(MANUAL) == list(dict.fromkeys(name for _, name in HOOKS))
 
 
 @every_hook

@@ -9,7 +9,7 @@ from importlib import import_module
 
 import pytest
 
-from ovnloom.core.plugins import AGENT, CONTROLLER, NoSettings, Plugin
+from ovnloom.core.plugin_host.plugins import AGENT, CONTROLLER, NoSettings, Plugin
 from ovnloom.sdk import conventions
 from tests.conventions import repository
 

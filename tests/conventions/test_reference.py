@@ -39,7 +39,7 @@ def test_examples_run(page: str, number: int, code: str) -> None:
 
 
 def test_everything_is_named() -> None:
-    page = repository.text("docs/sdk.md")
+    page = repository.text("docs/sdk.md") + repository.text("docs/sdk-advanced.md")
     today = [name for name in controller.__all__ if not (getattr(controller, name).__doc__ or "").startswith("The older name")]
     assert not [name for name in today if not re.search(rf"\b{name}\b", page)]
     assert "\n### " in page and not re.search(r"(?m)^### .*\n\n(`.*`\n\n)?#", page), "a name without a word about it"

@@ -2,10 +2,10 @@
 
 from __future__ import annotations
 
-from ovnloom.core import plugins as core_plugins
 from ovnloom.core.config import Config
-from ovnloom.core.plugins import Plugin
-from ovnloom.core.testing import FakeCluster
+from ovnloom.core.plugin_host import plugins as core_plugins
+from ovnloom.core.plugin_host.plugins import Plugin
+from ovnloom.sdk.testing import FakeCluster
 from tests.conventions import repository
 
 NODE = {

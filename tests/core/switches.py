@@ -10,8 +10,8 @@ from ovnloom.core.desired.values import Annotations, Contribution, Row
 from ovnloom.core.hooks import hookimpl
 from ovnloom.core.kube.kinds import NAMESPACES, Namespace
 from ovnloom.core.kube.resource import Key, Kind, Object
-from ovnloom.core.plugins import Plugin
-from ovnloom.core.testing import FakeCluster
+from ovnloom.core.plugin_host.plugins import Plugin
+from ovnloom.sdk.testing import FakeCluster
 
 
 class Switches(Plugin):

@@ -7,7 +7,7 @@ from msgspec.structs import replace
 from ovnloom.core.kube.kinds import IPS, PODS
 from ovnloom.core.kube.resource import Key
 from ovnloom.core.ovn.ops import Update
-from ovnloom.core.testing import FakeCluster, cluster_with, pod
+from ovnloom.sdk.testing import FakeCluster, cluster_with, pod
 
 NAMES = [f"p{number}" for number in range(6)]
 

@@ -11,15 +11,15 @@ import pytest
 from ovnloom.core.hooks import hookimpl
 from ovnloom.core.kube.kinds import STATEFULSETS, StatefulSet
 from ovnloom.core.kube.resource import Kind, Object
-from ovnloom.core.plugins import Plugin
+from ovnloom.core.plugin_host.plugins import Plugin
 from ovnloom.core.process import admission
-from ovnloom.core.testing import FakeCluster, cluster_with
-from ovnloom.core.view import View
+from ovnloom.core.reading.view import View
 from ovnloom.plugins.acl.plugin import AclPlugin
 from ovnloom.plugins.node.plugin import NodePlugin
 from ovnloom.plugins.service.plugin import ServicePlugin
 from ovnloom.plugins.subnet.plugin import SubnetPlugin
 from ovnloom.plugins.vpc.plugin import VpcPlugin
+from ovnloom.sdk.testing import FakeCluster, cluster_with
 
 PREFIX = "ovn.kubernetes.io/"
 

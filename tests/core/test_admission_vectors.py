@@ -18,7 +18,6 @@ import msgspec
 from ovnloom.core.kube.kinds import IPS, SUBNETS, VPCS
 from ovnloom.core.kube.resource import Key
 from ovnloom.core.process import admission
-from ovnloom.core.testing import FakeCluster
 from ovnloom.plugins.acl.plugin import AclPlugin
 from ovnloom.plugins.gateway.plugin import GatewayPlugin
 from ovnloom.plugins.ippool.model import IP_POOLS
@@ -28,6 +27,7 @@ from ovnloom.plugins.subnet.plugin import SubnetPlugin
 from ovnloom.plugins.vip.model import VIPS
 from ovnloom.plugins.vip.plugin import VipPlugin
 from ovnloom.plugins.vpc.plugin import VpcPlugin
+from ovnloom.sdk.testing import FakeCluster
 
 Json = dict[str, Any]
 

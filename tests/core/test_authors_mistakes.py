@@ -9,7 +9,7 @@ from typing import Any
 import pytest
 from pluggy import PluginValidationError
 
-from ovnloom.core.errors import ConfigError
+from ovnloom.core.base.errors import ConfigError
 from ovnloom.sdk import NAMESPACES, PODS, SERVICES, SUBNETS, Fields, Kind, Object, Plugin, Pod, View, hookimpl
 from ovnloom.sdk.kubernetes import ApiError, Cache, Client, Reflector
 from ovnloom.sdk.testing import FakeCluster, cluster_with, pod

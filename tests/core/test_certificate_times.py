@@ -7,7 +7,8 @@ from pathlib import Path
 import pytest
 from prometheus_client import CollectorRegistry
 
-from ovnloom.core.process import certificate_times, certificates
+from ovnloom.cli import certificate_times
+from ovnloom.core.process import certificates
 
 
 def certificate(path: Path, days: int) -> None:

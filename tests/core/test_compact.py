@@ -9,6 +9,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
+from ovnloom.core.base.multimap import Multimap
 from ovnloom.core.desired.packed import Unpacker, pack
 from ovnloom.core.desired.values import (
     Annotations,
@@ -16,9 +17,7 @@ from ovnloom.core.desired.values import (
     Finalizer,
     ManagedObject,
     MapEntries,
-    ParentColumn,
     Row,
-    RowKey,
     SetElement,
     SpecDefault,
     SubnetAddresses,
@@ -26,7 +25,7 @@ from ovnloom.core.desired.values import (
 from ovnloom.core.kube.compact import CompressedObjects, Interner
 from ovnloom.core.kube.kinds import IPS, PODS, Ip, IpSpec, Pod, PodSpec
 from ovnloom.core.kube.resource import Key, Metadata
-from ovnloom.core.multimap import Multimap
+from ovnloom.core.ovn.keys import ParentColumn, RowKey
 
 POD = Key("pods", "default", "web")
 SWITCH = RowKey("Logical_Switch", "s")

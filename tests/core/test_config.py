@@ -9,8 +9,9 @@ from pathlib import Path
 import pytest
 from stevedore import extension
 
-from ovnloom.core import config, plugins
-from ovnloom.core.errors import ConfigError
+from ovnloom.core import config
+from ovnloom.core.base.errors import ConfigError
+from ovnloom.core.plugin_host import loading, plugins
 
 
 def written(path: Path, text: str) -> Path:
@@ -20,12 +21,12 @@ def written(path: Path, text: str) -> Path:
 
 def problems(path: Path, text: str) -> list[str]:
     with pytest.raises(ConfigError) as caught:
-        plugins.load(plugins.CONTROLLER, config.load(written(path / "ovnloom.yaml", text)))
+        loading.load(plugins.CONTROLLER, config.load(written(path / "ovnloom.yaml", text)))
     return caught.value.problems
 
 
 def test_defaults_load_the_built_in_plugins_in_order() -> None:
-    names = [p.name for p in plugins.load(plugins.CONTROLLER, config.Config()).plugins]
+    names = [p.name for p in loading.load(plugins.CONTROLLER, config.Config()).plugins]
     others = ["acl", "qos", "mirror", "ippool", "vip", "dhcp", "gateway", "underlay", "nat", "vpcnode", "loadbalancer", "vpcdns"]
     others += ["natgateway", "egressgateway"]
     assert names == ["vpc", "subnet", "node", "service", *others]
@@ -47,7 +48,7 @@ def test_what_stevedore_remembers_does_not_count(monkeypatch: pytest.MonkeyPatch
     """Without a plugin the next full pass would delete its rows."""
     monkeypatch.setattr(extension._cache, "get_group_all", lambda group: [])
     monkeypatch.setitem(extension.ExtensionManager.ENTRY_POINT_CACHE, plugins.CONTROLLER, [])
-    assert plugins.load(plugins.CONTROLLER, config.Config()).enabled >= {"vpc", "subnet"}
+    assert loading.load(plugins.CONTROLLER, config.Config()).enabled >= {"vpc", "subnet"}
 
 
 def test_a_process_that_runs_for_months_loads_nothing_for_terminals() -> None:

@@ -7,16 +7,17 @@ from typing import Any
 
 import pytest
 
-from ovnloom.core.desired.values import Contribution, Row, RowKey
+from ovnloom.core.desired.values import Contribution, Row
 from ovnloom.core.hooks import hookimpl
 from ovnloom.core.kube.kinds import NAMESPACES
 from ovnloom.core.kube.resource import Kind, Object, key_of
+from ovnloom.core.kube.status import condition
+from ovnloom.core.ovn.keys import RowKey
 from ovnloom.core.ovn.ops import Insert
-from ovnloom.core.plugins import Plugin
-from ovnloom.core.status import condition
-from ovnloom.core.testing import FakeCluster
-from ovnloom.core.view import View
+from ovnloom.core.plugin_host.plugins import Plugin
+from ovnloom.core.reading.view import View
 from ovnloom.sdk import Fields, Status
+from ovnloom.sdk.testing import FakeCluster
 from tests.core.switches import namespace
 
 

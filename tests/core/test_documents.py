@@ -11,10 +11,10 @@ from typing import Any
 
 import pytest
 
-from ovnloom.cli.plan import read
+from ovnloom.cli.plan.command import read
 from ovnloom.core import config
-from ovnloom.core.documents import BadDocument, documents, text
-from ovnloom.core.errors import ConfigError
+from ovnloom.core.base.documents import BadDocument, documents, text
+from ovnloom.core.base.errors import ConfigError
 from ovnloom.core.kube import access
 
 SUBNET = (

@@ -7,17 +7,18 @@ from typing import Any
 
 import pytest
 
-from ovnloom.core.cluster import CLUSTER_KEY
-from ovnloom.core.desired.values import Annotations, Contribution, Row, RowKey, SetElement
+from ovnloom.core.base.errors import Invalid
+from ovnloom.core.desired.values import Annotations, Contribution, Row, SetElement
 from ovnloom.core.engine.batch import Batch, Repair
-from ovnloom.core.errors import Invalid
 from ovnloom.core.hooks import hookimpl
+from ovnloom.core.kube.cluster import CLUSTER_KEY
 from ovnloom.core.kube.kinds import NAMESPACES, Namespace
+from ovnloom.core.kube.names import VENDOR
 from ovnloom.core.kube.resource import Key, Object
-from ovnloom.core.names import VENDOR
 from ovnloom.core.ovn.committer import CommitStatus, UnitResult
+from ovnloom.core.ovn.keys import RowKey
 from ovnloom.core.ovn.ops import Delete, Insert, Update
-from ovnloom.core.testing import FakeCluster
+from ovnloom.sdk.testing import FakeCluster
 from tests.core.switches import Critical, Others, Switches, made, namespace
 
 

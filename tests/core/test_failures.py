@@ -9,15 +9,15 @@ from typing import Any
 import pytest
 import structlog
 
-from ovnloom.core.cluster import CLUSTER_KEY
 from ovnloom.core.desired.values import Contribution, Row
 from ovnloom.core.engine.failures import MIN_CALLED, TRIPPED_FOR
 from ovnloom.core.hooks import hookimpl
+from ovnloom.core.kube.cluster import CLUSTER_KEY
 from ovnloom.core.kube.kinds import NAMESPACES, SUBNETS, Namespace
 from ovnloom.core.kube.resource import Kind, Object
 from ovnloom.core.ovn.committer import CommitStatus, UnitResult
 from ovnloom.core.process import log
-from ovnloom.core.testing import FakeCluster
+from ovnloom.sdk.testing import FakeCluster
 from tests.core.switches import Critical, Others, Switches, key, made, namespace, switches
 
 

@@ -12,20 +12,21 @@ import structlog
 from prometheus_client import CollectorRegistry, Counter, Metric
 from prometheus_client.core import GaugeMetricFamily
 
+from ovnloom.cli.explain.desired import DryRunResult
+from ovnloom.core.base.errors import Invalid, Warn
 from ovnloom.core.config import ClusterConfig, Config
 from ovnloom.core.desired.host import HostState, Link
 from ovnloom.core.desired.values import AddressRequest, Annotations, Contribution, Row, SubnetAddresses
-from ovnloom.core.errors import Invalid, Warn
-from ovnloom.core.explain.desired import DryRunResult
 from ovnloom.core.hooks import AgentHooks, hookimpl
 from ovnloom.core.kube.kinds import NAMESPACES, NODES, PODS, SUBNETS, Namespace, Node, Subnet
 from ovnloom.core.kube.resource import Key, Kind, Metadata, Object, key_of
-from ovnloom.core.plugins import CONTROLLER, NoSettings, Plugin, PluginSet, load
+from ovnloom.core.kube.status import condition
+from ovnloom.core.plugin_host.loading import load
+from ovnloom.core.plugin_host.plugins import CONTROLLER, NoSettings, Plugin, PluginSet
 from ovnloom.core.process import admission
 from ovnloom.core.process.plugin_metrics import PluginMetrics
-from ovnloom.core.status import condition
-from ovnloom.core.testing import FakeCluster, cluster_with, node, pod
-from ovnloom.core.view import View
+from ovnloom.core.reading.view import View
+from ovnloom.sdk.testing import FakeCluster, cluster_with, node, pod
 
 
 def namespace(name: str, **labels: str) -> dict[str, Any]:

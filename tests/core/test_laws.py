@@ -10,10 +10,10 @@ from hypothesis import strategies as st
 from ovnloom.core.kube.kinds import IPS, NAMESPACES, NODES, PODS, STATEFULSETS, SUBNETS
 from ovnloom.core.kube.resource import Kind
 from ovnloom.core.ovn.rows import ReplicaRow
-from ovnloom.core.testing import FakeCluster, pod
 from ovnloom.plugins.node.plugin import NodePlugin
 from ovnloom.plugins.subnet.plugin import SubnetPlugin
 from ovnloom.plugins.vpc.plugin import VpcPlugin
+from ovnloom.sdk.testing import FakeCluster, pod
 
 NAMES = st.sampled_from(["a", "b"])
 SPACES = st.sampled_from(["red", "blue"])

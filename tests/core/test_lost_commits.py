@@ -13,7 +13,7 @@ from ovnloom.core.kube.kinds import IPS, PODS, SUBNETS
 from ovnloom.core.kube.resource import Key, Object
 from ovnloom.core.ovn.committer import CommitStatus, UnitResult
 from ovnloom.core.ovn.ops import Mutate, Ref, Unit
-from ovnloom.core.testing import FakeCluster, cluster_with, pod
+from ovnloom.sdk.testing import FakeCluster, cluster_with, pod
 from tests.core.switches import Switches, key, namespace
 
 

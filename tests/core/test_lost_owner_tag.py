@@ -8,7 +8,7 @@ import pytest
 
 from ovnloom.core.kube.kinds import PODS
 from ovnloom.core.ovn.ops import Insert, Mutate, Ref, Update
-from ovnloom.core.testing import FakeCluster, cluster_with, pod
+from ovnloom.sdk.testing import FakeCluster, cluster_with, pod
 
 PORTS = "Logical_Switch_Port"
 

@@ -14,9 +14,7 @@ from ovnloom.core.desired.values import (
     Finalizer,
     ManagedObject,
     MapEntries,
-    ParentColumn,
     Row,
-    RowKey,
     SetElement,
     SpecDefault,
     SubnetAddresses,
@@ -24,11 +22,12 @@ from ovnloom.core.desired.values import (
 from ovnloom.core.hooks import hookimpl
 from ovnloom.core.kube.kinds import NAMESPACES, PODS, Namespace, Pod
 from ovnloom.core.kube.resource import Key, Kind, Object
-from ovnloom.core.plugins import Plugin
-from ovnloom.core.testing import FakeCluster, pod
+from ovnloom.core.ovn.keys import ParentColumn, RowKey
+from ovnloom.core.plugin_host.plugins import Plugin
 from ovnloom.plugins.node.plugin import NodePlugin
 from ovnloom.plugins.subnet.plugin import SubnetPlugin
 from ovnloom.plugins.vpc.plugin import VpcPlugin
+from ovnloom.sdk.testing import FakeCluster, pod
 from tests.core.switches import namespace
 
 GOOD, BAD = RowKey("Address_Set", "good"), Key("namespaces", "", "bad")

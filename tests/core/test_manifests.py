@@ -8,9 +8,9 @@ from typing import Any
 import msgspec
 import pytest
 
-from ovnloom.core.engine.dry_run import merged
+from ovnloom.cli.plan.manifests import LAST_APPLIED, BadManifest, applied, parse, wrong_type
 from ovnloom.core.kube.kinds import Subnet
-from ovnloom.core.manifests import LAST_APPLIED, BadManifest, applied, parse, wrong_type
+from ovnloom.sdk.simulation.dry_run import merged
 
 
 def subnet(spec: dict[str, Any], **meta: Any) -> dict[str, Any]:

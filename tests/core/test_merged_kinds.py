@@ -9,7 +9,7 @@ from typing import Any
 import msgspec
 import pytest
 
-from ovnloom.core.errors import ConfigError
+from ovnloom.core.base.errors import ConfigError
 from ovnloom.core.kube.merged_kinds import as_struct, merge_kinds
 from ovnloom.core.kube.wire import decode
 from ovnloom.plugins.subnet.plugin import SubnetPlugin

@@ -11,12 +11,12 @@ from hypothesis import strategies as st
 
 from ovnloom.core.desired.host import OvsPort
 from ovnloom.core.kube.kinds import IPS, NODES, PODS
-from ovnloom.core.names import LONGEST_LABEL, LONGEST_NAME, distinct_node_port, in_ovn, pod_port, truncate_with_hash
-from ovnloom.core.testing import FakeCluster, pod
+from ovnloom.core.kube.names import LONGEST_LABEL, LONGEST_NAME, distinct_node_port, in_ovn, pod_port, truncate_with_hash
 from ovnloom.plugins.node.agent import NodeAgent
 from ovnloom.plugins.node.plugin import NodePlugin
 from ovnloom.plugins.subnet.plugin import SubnetPlugin
 from ovnloom.plugins.vpc.plugin import VpcPlugin
+from ovnloom.sdk.testing import FakeCluster, pod
 
 SUBDOMAIN = re.compile(r"[a-z0-9]([-a-z0-9]*[a-z0-9])?(\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*")
 

@@ -13,7 +13,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from ovnloom.core import net
+from ovnloom.core.base import net
 
 REFUSED = "refused"
 

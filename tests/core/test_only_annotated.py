@@ -5,11 +5,11 @@ from __future__ import annotations
 from collections.abc import Iterable
 from typing import Any, ClassVar
 
-from ovnloom.core.names import ALLOCATED
-from ovnloom.core.testing import FakeCluster, pod
+from ovnloom.core.kube.names import ALLOCATED
 from ovnloom.plugins.subnet.plugin import SubnetPlugin
 from ovnloom.plugins.vpc.plugin import VpcPlugin
 from ovnloom.sdk import PODS, Contribution, Plugin, Pod, Row, hookimpl
+from ovnloom.sdk.testing import FakeCluster, pod
 
 SPEED, COLOUR = "example.com/speed", "example.com/colour"
 

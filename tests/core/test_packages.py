@@ -15,10 +15,11 @@ from pathlib import Path
 import pytest
 
 from ovnloom.agent.packages import load_usable
-from ovnloom.core import packages
+from ovnloom.core.base.errors import ConfigError
 from ovnloom.core.config import Config
-from ovnloom.core.errors import ConfigError
-from ovnloom.core.plugins import CONTROLLER, load
+from ovnloom.core.plugin_host import packages
+from ovnloom.core.plugin_host.loading import load
+from ovnloom.core.plugin_host.plugins import CONTROLLER
 
 EXAMPLE = Path(__file__).parents[1] / "compat" / "package"
 SEARCH_PATH = Path(__file__).parents[2] / "deploy" / "image" / "ovnloom-src.pth"

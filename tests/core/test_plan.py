@@ -7,15 +7,15 @@ from typing import Any
 import yaml
 
 from ovnloom.cli.differences import as_json, as_text, summary
-from ovnloom.cli.plan import Answer
-from ovnloom.core.engine.plan import Change, Plan, Reason, apply, delete, plan_changes, without_rows
+from ovnloom.cli.plan.command import Answer
+from ovnloom.cli.plan.manifests import Manifest
+from ovnloom.cli.plan.plan import Change, Plan, Reason, apply, delete, plan_changes, without_rows
 from ovnloom.core.kube.kinds import SUBNETS
 from ovnloom.core.kube.resource import Key
-from ovnloom.core.manifests import Manifest
-from ovnloom.core.testing import FakeCluster, cluster_with, pod
 from ovnloom.plugins.node.plugin import NodePlugin
 from ovnloom.plugins.subnet.plugin import SubnetPlugin
 from ovnloom.plugins.vpc.plugin import VpcPlugin
+from ovnloom.sdk.testing import FakeCluster, cluster_with, pod
 
 
 def world() -> FakeCluster:

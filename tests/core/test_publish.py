@@ -13,12 +13,12 @@ from ovnloom.core.kube.kinds import IPS, PODS, SUBNETS, Pod, Subnet
 from ovnloom.core.kube.resource import Key, Kind, Object, key_of
 from ovnloom.core.ovn.committer import CommitStatus, UnitResult
 from ovnloom.core.ovn.ops import Update
-from ovnloom.core.plugins import Plugin
-from ovnloom.core.testing import FakeCluster, pod
-from ovnloom.core.view import View
+from ovnloom.core.plugin_host.plugins import Plugin
+from ovnloom.core.reading.view import View
 from ovnloom.plugins.node.plugin import NodePlugin
 from ovnloom.plugins.subnet.plugin import SubnetPlugin
 from ovnloom.plugins.vpc.plugin import VpcPlugin
+from ovnloom.sdk.testing import FakeCluster, pod
 
 
 class Marks(Plugin):

@@ -9,7 +9,7 @@ from collections.abc import Callable, Mapping
 from pathlib import Path
 
 from ovnloom.agent.veth import host_end
-from ovnloom.core.names import node_port, pod_port, router_port, switch_port
+from ovnloom.core.kube.names import node_port, pod_port, router_port, switch_port
 
 VECTORS = Path(__file__).parents[1] / "vectors/names.jsonl.gz"
 HASHED = 7  # characters: longer names of devices leave too little of the container's id there, and are hashed here

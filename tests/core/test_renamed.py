@@ -4,19 +4,22 @@ from __future__ import annotations
 
 from dataclasses import replace
 
+import pytest
+
 from ovnloom.core import names
-from ovnloom.core.attachments import Attachment
-from ovnloom.core.cluster import CLUSTER_KEY
+from ovnloom.core.base.errors import Invalid, Retry
+from ovnloom.core.base.renamed import deprecated
 from ovnloom.core.desired import values
 from ovnloom.core.desired.model import AddressRequest, Child, Lease, Row
 from ovnloom.core.desired.values import AddressPool
-from ovnloom.core.engine.batch import Failure
-from ovnloom.core.errors import Invalid, Retry
 from ovnloom.core.kube.client import ApiError
+from ovnloom.core.kube.cluster import CLUSTER_KEY
+from ovnloom.core.kube.failure import Failure
 from ovnloom.core.kube.kinds import PODS
 from ovnloom.core.kube.objects import Key, Kind, Object
 from ovnloom.core.ovn.schema import Table
-from ovnloom.core.view import View
+from ovnloom.core.reading.view import View
+from ovnloom.sdk.attachments import Attachment
 from ovnloom.sdk.node import Uplink
 
 KEY = Key("pods", "default", "web")
@@ -47,8 +50,8 @@ def test_fields_are_replaced_by_their_older_names() -> None:
 
 
 def test_a_dry_run_is_found_by_its_older_name() -> None:
-    from ovnloom.core.engine.dry_run import DryRun
     from ovnloom.core.rehearsal import Rehearsal
+    from ovnloom.sdk.simulation.dry_run import DryRun
 
     assert Rehearsal is DryRun
 
@@ -73,3 +76,10 @@ def test_names_of_nodes_and_attachments_are_known_by_their_older_names() -> None
     assert attachment.subnets == attachment.subnet_provider == tuple(attachment)[1] == "blue.default.ovn"
     assert names.fitting(name="x" * 80, most=63) == names.truncate_with_hash("x" * 80, 63)
     assert View.finds is View.has_any
+
+
+def test_an_older_name_says_once_what_to_use() -> None:
+    deprecated.cache_clear()
+    with pytest.warns(DeprecationWarning) as caught:
+        assert names.fitting is names.fitting is names.truncate_with_hash
+    assert [str(one.message) for one in caught] == ["ovnloom.sdk.names.fitting is deprecated; use truncate_with_hash"]

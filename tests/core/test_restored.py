@@ -9,13 +9,13 @@ from random import Random
 import pytest
 
 from ovnloom.core.kube.kinds import IPS, PODS
+from ovnloom.core.kube.names import IP_ADDRESS
 from ovnloom.core.kube.resource import Object
 from ovnloom.core.kube.wire import version_of
-from ovnloom.core.names import IP_ADDRESS
-from ovnloom.core.testing import FakeCluster, pod
 from ovnloom.plugins.node.plugin import NodePlugin
 from ovnloom.plugins.subnet.plugin import SubnetPlugin
 from ovnloom.plugins.vpc.plugin import VpcPlugin
+from ovnloom.sdk.testing import FakeCluster, pod
 
 CLUSTER = """
 apiVersion: v1

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from ovnloom.core.engine.selector_index import ANY, EVERYWHERE, SelectorIndex, port_label
+from ovnloom.core.selectors.selector_index import ANY, EVERYWHERE, SelectorIndex, port_label
 
 MANY = {f"key{n}": "value" for n in range(2000)}
 

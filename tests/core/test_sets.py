@@ -9,19 +9,19 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
+from ovnloom.core.base.errors import Invalid
 from ovnloom.core.desired.values import Annotations, Contribution, Row
-from ovnloom.core.errors import Invalid
 from ovnloom.core.hooks import hookimpl
 from ovnloom.core.kube.kinds import NAMESPACES, PODS, STATEFULSETS, StatefulSet
+from ovnloom.core.kube.names import pod_port
 from ovnloom.core.kube.resource import Key, Kind, Object
 from ovnloom.core.kube.selectors import matches
-from ovnloom.core.names import pod_port
-from ovnloom.core.plugins import Plugin
-from ovnloom.core.testing import FakeCluster, pod
-from ovnloom.core.view import View
+from ovnloom.core.plugin_host.plugins import Plugin
+from ovnloom.core.reading.view import View
 from ovnloom.plugins.node.plugin import NodePlugin
 from ovnloom.plugins.subnet.plugin import SubnetPlugin
 from ovnloom.plugins.vpc.plugin import VpcPlugin
+from ovnloom.sdk.testing import FakeCluster, pod
 
 SELECTORS: list[dict[str, Any]] = [
     {},

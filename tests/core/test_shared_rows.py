@@ -4,12 +4,13 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 
-from ovnloom.core.desired.values import Contribution, MapEntries, Row, RowKey, SetElement
+from ovnloom.core.desired.values import Contribution, MapEntries, Row, SetElement
 from ovnloom.core.hooks import hookimpl
 from ovnloom.core.kube.kinds import NAMESPACES, Namespace
 from ovnloom.core.kube.resource import Kind
-from ovnloom.core.plugins import Plugin
-from ovnloom.core.testing import FakeCluster
+from ovnloom.core.ovn.keys import RowKey
+from ovnloom.core.plugin_host.plugins import Plugin
+from ovnloom.sdk.testing import FakeCluster
 from tests.core.switches import namespace
 
 GROUP = RowKey("Port_Group", "shared")

@@ -4,16 +4,17 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 
-from ovnloom.core.desired.values import Contribution, MapEntries, Row, RowKey, SetElement
+from ovnloom.core.desired.values import Contribution, MapEntries, Row, SetElement
 from ovnloom.core.hooks import hookimpl
 from ovnloom.core.kube.kinds import NAMESPACES, PODS, Namespace
+from ovnloom.core.kube.names import IP_ADDRESS
 from ovnloom.core.kube.resource import Object
-from ovnloom.core.names import IP_ADDRESS
-from ovnloom.core.testing import FakeCluster, pod
-from ovnloom.core.view import View
+from ovnloom.core.ovn.keys import RowKey
+from ovnloom.core.reading.view import View
 from ovnloom.plugins.node.plugin import NodePlugin
 from ovnloom.plugins.subnet.plugin import SubnetPlugin
 from ovnloom.plugins.vpc.plugin import VpcPlugin
+from ovnloom.sdk.testing import FakeCluster, pod
 from tests.core.switches import Switches, made, namespace
 
 BUG = ZeroDivisionError("broken")

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from ovnloom.core import status
+from ovnloom.core.kube import status
 
 NOW = "2026-01-01T00:00:00Z"
 

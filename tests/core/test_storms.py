@@ -19,12 +19,12 @@ from ovnloom.core.engine.failures import LAST_RETRY, TRIPPED_FOR
 from ovnloom.core.hooks import hookimpl
 from ovnloom.core.ovn.committer import CommitStatus, UnitResult
 from ovnloom.core.ovn.ops import Delete, Mutate, Ref, Update
-from ovnloom.core.plugins import Plugin
+from ovnloom.core.plugin_host.plugins import Plugin
 from ovnloom.core.process import log
-from ovnloom.core.testing import FakeCluster
 from ovnloom.plugins.node.plugin import NodePlugin
 from ovnloom.plugins.subnet.plugin import SubnetPlugin
 from ovnloom.plugins.vpc.plugin import VpcPlugin
+from ovnloom.sdk.testing import FakeCluster
 from tests.core.test_laws import GONE, PUTS, ends_as_a_fresh_rendering
 
 HOOKS = ("validate", "address_request", "desired_state")

@@ -8,15 +8,16 @@ from typing import Any, cast
 
 import pytest
 
-from ovnloom.core.desired.values import Contribution, ParentColumn, Row, RowKey
+from ovnloom.core.desired.values import Contribution, Row
 from ovnloom.core.hooks import hookimpl
 from ovnloom.core.kube.kinds import NAMESPACES, PODS, Namespace
 from ovnloom.core.kube.resource import Object
+from ovnloom.core.ovn.keys import ParentColumn, RowKey
 from ovnloom.core.ovn.ops import Insert
-from ovnloom.core.testing import FakeCluster, pod
 from ovnloom.plugins.node.plugin import NodePlugin
 from ovnloom.plugins.subnet.plugin import SubnetPlugin
 from ovnloom.plugins.vpc.plugin import VpcPlugin
+from ovnloom.sdk.testing import FakeCluster, pod
 from tests.core.switches import Others, Switches, key, made, namespace, switches
 
 

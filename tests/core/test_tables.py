@@ -10,13 +10,13 @@ from typing import Any
 
 import pytest
 
-from ovnloom.core.errors import ConfigError
+from ovnloom.core.base.errors import ConfigError
 from ovnloom.core.kube.kinds import NAMESPACES
 from ovnloom.core.ovn import schema
 from ovnloom.core.ovn.columns import Schema
-from ovnloom.core.ovn.memory import Database
 from ovnloom.core.ovn.replica import Replica
 from ovnloom.sdk import Contribution, Kind, Namespace, Object, ParentColumn, ParentTable, Plugin, Row, RowKey, Table, hookimpl
+from ovnloom.sdk.simulation.memory import Database
 from ovnloom.sdk.testing import FakeCluster
 from tests.core.switches import namespace
 
@@ -54,7 +54,7 @@ def only_here() -> Iterator[None]:
 
 def newer(root: bool = False) -> Database:
     """A database of a schema with the table Widget. Made after the plugins are loaded, as a session is."""
-    text = json.loads(files("ovnloom.core.ovn").joinpath("ovn-nb.ovsschema").read_text())
+    text = json.loads(files("ovnloom.sdk.simulation").joinpath("ovn-nb.ovsschema").read_text())
     text["tables"]["Widget"] = {
         "columns": {name: {"type": kind} for name, kind in (("label", "string"), ("size", "integer"), ("seen", "string"))},
         "isRoot": root,

@@ -6,18 +6,18 @@ from typing import Any
 
 import pytest
 
-from ovnloom.core.engine.plan import plan_changes
+from ovnloom.cli.plan.plan import plan_changes
 from ovnloom.core.kube.kinds import NAMESPACES, PODS, SUBNETS, Pod, Subnet, SubnetSpec
+from ovnloom.core.kube.names import NETWORKS
 from ovnloom.core.kube.resource import Metadata
-from ovnloom.core.names import NETWORKS
-from ovnloom.core.plugins import Plugin
-from ovnloom.core.testing import FakeCluster, cluster_with, node, pod
-from ovnloom.core.unsupported import IGNORE, NOT_SUPPORTED, REFUSE, UnsupportedFields
+from ovnloom.core.plugin_host.plugins import Plugin
+from ovnloom.core.plugin_host.unsupported import IGNORE, NOT_SUPPORTED, REFUSE, UnsupportedFields
 from ovnloom.plugins.acl.plugin import AclPlugin
 from ovnloom.plugins.node.plugin import NodePlugin
 from ovnloom.plugins.service.plugin import ServicePlugin
 from ovnloom.plugins.subnet.plugin import SubnetPlugin
 from ovnloom.plugins.vpc.plugin import VpcPlugin
+from ovnloom.sdk.testing import FakeCluster, cluster_with, node, pod
 from tests.plugins.subnet.test_attachments import network
 from tests.plugins.subnet.test_attachments import subnet as attached_subnet
 

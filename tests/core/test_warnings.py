@@ -8,17 +8,17 @@ from typing import Any
 import msgspec
 import pytest
 
+from ovnloom.core.base.errors import Warn
 from ovnloom.core.desired.values import Contribution
-from ovnloom.core.errors import Warn
 from ovnloom.core.hooks import hookimpl
 from ovnloom.core.kube.kinds import NAMESPACES, SUBNETS, Subnet
 from ovnloom.core.kube.resource import Kind, Object
 from ovnloom.core.process import admission
-from ovnloom.core.testing import FakeCluster
-from ovnloom.core.view import View
+from ovnloom.core.reading.view import View
 from ovnloom.plugins.node.plugin import NodePlugin
 from ovnloom.plugins.subnet.plugin import SubnetPlugin
 from ovnloom.plugins.vpc.plugin import VpcPlugin
+from ovnloom.sdk.testing import FakeCluster
 from tests.core.switches import Switches, key, namespace, switches
 
 

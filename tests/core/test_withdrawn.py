@@ -6,9 +6,9 @@ from typing import Any
 
 from ovnloom.core.desired.publish import Write
 from ovnloom.core.kube.kinds import SUBNETS
-from ovnloom.core.testing import FakeCluster
 from ovnloom.plugins.subnet.plugin import SubnetPlugin
 from ovnloom.plugins.vpc.plugin import VpcPlugin
+from ovnloom.sdk.testing import FakeCluster
 
 
 class Busy(FakeCluster):

@@ -9,15 +9,16 @@ from contextlib import asynccontextmanager, suppress
 import pytest
 
 from ovnloom.core.config import ClusterConfig
-from ovnloom.core.engine.batch import Failure
 from ovnloom.core.hooks import hookimpl
 from ovnloom.core.kube.access import Access
 from ovnloom.core.kube.client import Client
+from ovnloom.core.kube.failure import Failure
 from ovnloom.core.kube.kinds import NAMESPACES, Namespace
 from ovnloom.core.kube.writer import NotLeader, Writer
-from ovnloom.core.plugins import NoSettings, Plugin, PluginSet
-from ovnloom.core.process.workers import Worker, WorkerContext, Workers
-from ovnloom.core.testing import FakeCluster
+from ovnloom.core.plugin_host.plugins import NoSettings, Plugin, PluginSet
+from ovnloom.core.process.workers import Workers
+from ovnloom.core.reading.contexts import Worker, WorkerContext
+from ovnloom.sdk.testing import FakeCluster
 from tests.core.switches import Switches, namespace
 
 

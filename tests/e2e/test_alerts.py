@@ -24,7 +24,7 @@ from zipfile import ZipFile
 import pytest
 import yaml
 
-from ovnloom.core.names import CONTROLLER, HELD_DELETIONS, LOGICAL_SWITCH
+from ovnloom.core.kube.names import CONTROLLER, HELD_DELETIONS, LOGICAL_SWITCH
 from ovnloom.sandbox import install
 from ovnloom.sandbox.command import CommandFailed, run
 from ovnloom.sandbox.plan import bracketed

@@ -4,7 +4,8 @@ from __future__ import annotations
 
 import json
 
-from ovnloom.core.names import ANNOTATION, NODE_GATEWAY_LABEL
+from ovnloom.core.kube.names import ANNOTATION
+from ovnloom.plugins.nat.model import NODE_GATEWAY_LABEL
 from ovnloom.sandbox import datacentre
 from ovnloom.sandbox.command import run
 from tests.e2e.cluster import AGNHOST, Cluster, namespace_spec, pod_spec, subnet_spec

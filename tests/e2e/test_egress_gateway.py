@@ -6,8 +6,8 @@ from collections.abc import Iterator
 
 import pytest
 
-from ovnloom.core.names import ALLOW_ANY_SENDER
 from ovnloom.sandbox.plan import GATEWAY, OUTSIDE, management, management6
+from ovnloom.sdk.names import ALLOW_ANY_SENDER
 from tests.e2e.api import Json
 from tests.e2e.cluster import TOOLS, Cluster, Pod, curl, namespace_spec, pod_spec, subnet_spec
 

@@ -9,16 +9,17 @@ from tests.e2e.cluster import SYSTEM, Cluster
 LOAD_WITHOUT_EACH = """
 import json, traceback
 from pathlib import Path
-from ovnloom.core import config, plugins
+from ovnloom.core import config
+from ovnloom.core.plugin_host import loading, plugins
 
 settings, broken = config.load(Path("/etc/ovnloom/ovnloom.yaml")), {}
-enabled = plugins.load(plugins.CONTROLLER, settings).plugins
+enabled = loading.load(plugins.CONTROLLER, settings).plugins
 for left_out in enabled:
     gone = {left_out.name}
     gone.update(plugin.name for plugin in enabled if not gone.isdisjoint(plugin.requires))
     rest = tuple({name: section} for name, section in settings.sections().items() if name not in gone)
     try:
-        plugins.load(plugins.CONTROLLER, settings.model_copy(update={"plugins": rest}))
+        loading.load(plugins.CONTROLLER, settings.model_copy(update={"plugins": rest}))
     except Exception:
         broken[left_out.name] = traceback.format_exc(limit=-1)
 print(json.dumps(broken))

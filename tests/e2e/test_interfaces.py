@@ -7,7 +7,7 @@ from collections.abc import Iterator, Mapping
 
 import pytest
 
-from ovnloom.core.names import NETWORKS
+from ovnloom.core.kube.names import NETWORKS
 from tests.e2e.cluster import TOOLS, Cluster, Pod, ping, pod_spec, subnet_spec
 from tests.e2e.interfaces import NAMESPACE, definition, networks, plug
 

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from ovnloom.core.names import EXTERNAL_SUBNET
+from ovnloom.sdk.names import EXTERNAL_SUBNET
 from tests.e2e.cluster import Cluster, crd_spec
 
 CRD = "ipaddresspools.metallb.io"

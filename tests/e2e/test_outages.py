@@ -16,9 +16,10 @@ from pathlib import Path
 
 import pytest
 
-from ovnloom.core.names import ALLOW_ANY_SENDER, ANNOTATION
+from ovnloom.core.kube.names import ANNOTATION
 from ovnloom.sandbox import datacentre, install
 from ovnloom.sandbox.command import run
+from ovnloom.sdk.names import ALLOW_ANY_SENDER
 from tests.e2e.cluster import SYSTEM, TOOLS, Cluster, Json, Pod, curl, namespace_spec, pod_spec, subnet_spec
 from tests.e2e.power import power_off, power_on
 from tests.e2e.stream import Stream

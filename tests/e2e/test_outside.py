@@ -7,7 +7,7 @@ from collections.abc import Iterator
 
 import pytest
 
-from ovnloom.core.names import ANNOTATION
+from ovnloom.core.kube.names import ANNOTATION
 from ovnloom.sandbox import datacentre
 from ovnloom.sandbox.command import CommandFailed, run
 from tests.e2e.cluster import AGNHOST, PORT, Cluster, Json, namespace_spec, pod_spec, subnet_spec

@@ -5,7 +5,7 @@ from __future__ import annotations
 import json
 from collections.abc import Callable
 
-from ovnloom.core.names import ALLOW_ANY_SENDER
+from ovnloom.sdk.names import ALLOW_ANY_SENDER
 from tests.e2e.cluster import AGNHOST, PAUSE, PORT, Cluster, Json, curl, namespace_spec, ping, pod_of, pod_spec, subnet_spec
 
 MANY = 24

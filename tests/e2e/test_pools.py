@@ -9,7 +9,7 @@ from typing import NamedTuple
 
 import pytest
 
-from ovnloom.core.names import ANNOTATION, IP_POOL, LOGICAL_SWITCH
+from ovnloom.core.kube.names import ANNOTATION, IP_POOL, LOGICAL_SWITCH
 from tests.e2e.cluster import AGNHOST, PORT, TOOLS, Cluster, Json, Pod, curl, ping, pod_spec, subnet_spec
 
 # Takes or gives back the address argv[2] on eth0; who takes it says so to its neighbours (a gratuitous ARP request, RFC 5227).

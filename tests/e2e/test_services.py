@@ -6,7 +6,7 @@ from collections.abc import Iterator
 
 import pytest
 
-from ovnloom.core.names import ANNOTATION
+from ovnloom.core.kube.names import ANNOTATION
 from tests.e2e.cluster import AGNHOST, PORT, Cluster, Json, Pod, curl, namespace_spec, pod_spec, subnet_spec
 
 NAMESPACE = "e2e-services"

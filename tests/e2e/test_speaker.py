@@ -11,8 +11,8 @@ from itertools import count
 
 import pytest
 
-from ovnloom.core.names import ALLOW_ROUTES
 from ovnloom.sandbox.command import run
+from ovnloom.sdk.names import ALLOW_ROUTES
 from tests.e2e.cluster import AGNHOST, PORT, SYSTEM, Cluster, Json, curl, pod_spec, subnet_spec
 from tests.e2e.neighbor import BGP, router, up
 from tests.functional.speaker.routers import Bird

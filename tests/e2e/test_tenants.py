@@ -9,8 +9,9 @@ from pathlib import Path
 
 import pytest
 
-from ovnloom.core.names import ALLOW_ANY_SENDER, ANNOTATION
+from ovnloom.core.kube.names import ANNOTATION
 from ovnloom.sandbox.command import CommandFailed
+from ovnloom.sdk.names import ALLOW_ANY_SENDER
 from tests.e2e.cluster import AGNHOST, PORT, TOOLS, Cluster, Pod, curl, namespace_spec, pod_spec, subnet_spec
 from tests.e2e.stream import Stream
 

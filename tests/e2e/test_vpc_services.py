@@ -7,9 +7,9 @@ from collections.abc import Iterator
 
 import pytest
 
-from ovnloom.core.names import EXTERNAL_SUBNET, LOAD_BALANCER_CLASS
 from ovnloom.sandbox import datacentre
 from ovnloom.sandbox.command import CommandFailed, run
+from ovnloom.sdk.names import EXTERNAL_SUBNET, LOAD_BALANCER_CLASS
 from tests.e2e.cluster import AGNHOST, PORT, SYSTEM, Cluster, Json, Pod, namespace_spec, pod_spec, subnet_spec
 
 NAME, OUTSIDE, HOST = "e2e-offers", "e2e-offers-outside", "172.28.10.253"

@@ -9,7 +9,7 @@ import pytest
 
 from ovnloom.agent.ovs import Switch
 from ovnloom.agent.ra_guard import GUARD, ROUTER, RaGuard
-from ovnloom.core import net
+from ovnloom.core.base import net
 from tests.agent.test_on_a_node import eventually
 from tests.functional.acl.chassis import Chassis
 from tests.functional.ovn_server import Ovn, ovn

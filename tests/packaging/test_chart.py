@@ -8,8 +8,9 @@ from typing import Any
 import pytest
 import yaml
 
-from ovnloom.core import config, names
+from ovnloom.core import config
 from ovnloom.core.kube import kinds
+from ovnloom.sdk import names
 from tests.packaging.chart import Manifest, container, find, refused, render
 
 WORKLOADS = {

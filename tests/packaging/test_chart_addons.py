@@ -3,7 +3,8 @@
 from __future__ import annotations
 
 from ovnloom.core.config import Config
-from ovnloom.core.plugins import CONTROLLER, load
+from ovnloom.core.plugin_host.loading import load
+from ovnloom.core.plugin_host.plugins import CONTROLLER
 from tests.packaging.chart import refused, render
 from tests.packaging.test_chart_values import configuration
 

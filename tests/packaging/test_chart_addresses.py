@@ -12,7 +12,7 @@ import yaml
 from hypothesis import HealthCheck, given, settings
 from hypothesis import strategies as st
 
-from ovnloom.core import net
+from ovnloom.core.base import net
 from tests.packaging.chart import CHART, helm
 
 ASK = """
@@ -42,7 +42,7 @@ def answers(chart: Path, spelled: list[str]) -> list[list[str]]:
 
 
 def expected(spelled: str) -> list[str]:
-    """What ``ovnloom.core.net`` says: the address as it is usually written, its bits, and those of a block."""
+    """What ``ovnloom.core.base.net`` says: the address as it is usually written, its bits, and those of a block."""
     if "/" in spelled:
         try:
             block = net.network(spelled)

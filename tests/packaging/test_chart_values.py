@@ -16,7 +16,8 @@ import yaml
 from pydantic.alias_generators import to_camel
 
 from ovnloom.core.config import ClusterConfig, Config
-from ovnloom.core.plugins import CONTROLLER, load
+from ovnloom.core.plugin_host.loading import load
+from ovnloom.core.plugin_host.plugins import CONTROLLER
 from ovnloom.plugins.subnet.settings import SubnetConfig
 from ovnloom.plugins.underlay.settings import UnderlayConfig
 from tests.conventions import repository

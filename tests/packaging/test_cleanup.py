@@ -12,7 +12,7 @@ from types import ModuleType
 import pytest
 
 from ovnloom.core.kube.client import ApiError, Client
-from ovnloom.core.names import ROTATE_KEY, TUNNEL_MODE, WIREGUARD_KEYS
+from ovnloom.plugins.encryption.model import ROTATE_KEY, TUNNEL_MODE, WIREGUARD_KEYS
 from tests.functional.apiserver import ApiServer
 from tests.packaging.box import SCRIPTS, Box, wait_for
 from tests.packaging.chart import find, render

@@ -23,16 +23,16 @@ import structlog
 from ovnloom.cli import certificate
 from ovnloom.cli.certificate import keep
 from ovnloom.cli.signer import Signer
-from ovnloom.core.engine.dry_run import merged
-from ovnloom.core.errors import ConfigError
+from ovnloom.core.base.errors import ConfigError
 from ovnloom.core.kube.client import Client
 from ovnloom.core.kube.kinds import SUBNETS
-from ovnloom.core.names import annotation_for
+from ovnloom.core.kube.names import annotation_for
 from ovnloom.core.process import certificates
 from ovnloom.core.process.admission import private_path
-from ovnloom.core.testing import cluster_with
 from ovnloom.plugins.subnet.rows import ATTACHMENT_ANNOTATIONS
 from ovnloom.plugins.vpcdns.model import CONFIG_MAPS
+from ovnloom.sdk.simulation.dry_run import merged
+from ovnloom.sdk.testing import cluster_with
 from ovnloom.sdk.workloads import DEPLOYMENTS, Deployment
 from tests.functional.apiserver import ADMIN, GO_ENVIRONMENT, ApiServer, binary
 from tests.packaging.box import wait_for

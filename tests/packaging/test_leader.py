@@ -11,7 +11,7 @@ from pathlib import Path
 import pytest
 
 from ovnloom.cli import central, leader, local_database
-from ovnloom.core.errors import ConfigError
+from ovnloom.core.base.errors import ConfigError
 from ovnloom.core.kube.client import Client
 from ovnloom.core.ovn.monitor import Tables
 from tests.functional.apiserver import ApiServer

@@ -2,10 +2,10 @@ from __future__ import annotations
 
 import pytest
 
-from ovnloom.core.testing import FakeCluster
 from ovnloom.plugins.node.plugin import NodePlugin
 from ovnloom.plugins.subnet.plugin import SubnetPlugin
 from ovnloom.plugins.vpc.plugin import VpcPlugin
+from ovnloom.sdk.testing import FakeCluster
 
 NODE = """
 apiVersion: v1

@@ -2,9 +2,9 @@
 
 from __future__ import annotations
 
-from ovnloom.core.kube.fields import declared_limits
-from ovnloom.core.limits import LIMITS, Limit
-from ovnloom.core.plugins import PluginSet
+from ovnloom.core.base.limits import LIMITS, Limit
+from ovnloom.core.kube.validation import declared_limits
+from ovnloom.core.plugin_host.plugins import PluginSet
 from ovnloom.plugins.speaker import plugin as _  # noqa: F401  # registers a limit, and is not enabled by default
 
 

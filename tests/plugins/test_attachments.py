@@ -5,10 +5,10 @@ from __future__ import annotations
 import pytest
 
 from ovnloom.core.engine.restart import PortElements
-from ovnloom.core.names import NETWORKS
-from ovnloom.core.testing import FakeCluster, cluster_with, pod
+from ovnloom.core.kube.names import NETWORKS
 from ovnloom.plugins.acl.security_group import DENY_ALL_GROUP
 from ovnloom.sdk import IPS, PODS, RowKey, key_of
+from ovnloom.sdk.testing import FakeCluster, cluster_with, pod
 from tests.conventions import repository
 from tests.plugins.acl.words import network_policy, security_group
 from tests.plugins.subnet.test_attachments import network, subnet

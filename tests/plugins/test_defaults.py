@@ -3,8 +3,8 @@
 from __future__ import annotations
 
 from ovnloom.core.kube.kinds import IPS, NODES, PODS, SUBNETS
-from ovnloom.core.testing import FakeCluster, counts, pod
 from ovnloom.plugins.vpc.model import VPCS
+from ovnloom.sdk.testing import FakeCluster, counts, pod
 
 
 def test_rows_of_the_worked_example(world: FakeCluster) -> None:

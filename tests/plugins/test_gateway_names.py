@@ -6,7 +6,7 @@ from typing import Any
 
 import pytest
 
-from ovnloom.core import definitions
+from ovnloom.cli import definitions
 from ovnloom.sdk.names import ANNOTATION, EXTERNAL_SUBNET, LOAD_BALANCER_CLASS, LOAD_BALANCER_IPS
 from ovnloom.sdk.testing import FakeCluster, cluster_with
 from tests.core.test_admission import asked

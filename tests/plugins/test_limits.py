@@ -17,21 +17,22 @@ from typing import Any
 import msgspec
 import pytest
 
+from ovnloom.core.base.limits import MAX_CONTRIBUTIONS, MAX_MESSAGES
+from ovnloom.core.base.net import address
 from ovnloom.core.config import Config
 from ovnloom.core.engine import render
 from ovnloom.core.kube.kinds import NAMESPACES
-from ovnloom.core.limits import MAX_CONTRIBUTIONS, MAX_MESSAGES
-from ovnloom.core.net import address
-from ovnloom.core.plugins import CONTROLLER, load
+from ovnloom.core.plugin_host.loading import load
+from ovnloom.core.plugin_host.plugins import CONTROLLER
 from ovnloom.core.process import admission
-from ovnloom.core.testing import FakeCluster, pod
-from ovnloom.core.view import View
+from ovnloom.core.reading.view import View
 from ovnloom.plugins.acl.plugin import AclPlugin
 from ovnloom.plugins.node.plugin import NodePlugin
 from ovnloom.plugins.service.balancing import Target, within_limit
 from ovnloom.plugins.service.plugin import ServicePlugin
 from ovnloom.plugins.subnet.plugin import SubnetPlugin
 from ovnloom.plugins.vpc.plugin import VpcPlugin
+from ovnloom.sdk.testing import FakeCluster, pod
 from tests.plugins.acl.words import acls, admin_policy, network_policy, node, security_group, subnet
 from tests.plugins.limits import all_limits
 

@@ -16,20 +16,24 @@ import msgspec
 import pytest
 from structlog.testing import capture_logs
 
-from ovnloom.core import testing
 from ovnloom.core.config import Config
 from ovnloom.core.desired.check import check_and_pack
 from ovnloom.core.desired.packed import PackedContributions
-from ovnloom.core.desired.values import Annotations, Contribution, MapEntries, Row, RowKey, SetElement
-from ovnloom.core.engine import dry_run, hook_calls
+from ovnloom.core.desired.values import Annotations, Contribution, MapEntries, Row, SetElement
+from ovnloom.core.engine import hook_calls
 from ovnloom.core.hooks import hookimpl
 from ovnloom.core.kube.kinds import NODES, PODS, Pod
+from ovnloom.core.kube.names import LOGICAL_ROUTER
 from ovnloom.core.kube.resource import Key, Kind
-from ovnloom.core.names import LOAD_BALANCER_CLASS, LOGICAL_ROUTER
-from ovnloom.core.ovn import columns, memory
-from ovnloom.core.plugins import CONTROLLER, Plugin, load
-from ovnloom.core.testing import FakeCluster, cluster_with, pod
-from ovnloom.core.view import View
+from ovnloom.core.ovn import columns
+from ovnloom.core.ovn.keys import RowKey
+from ovnloom.core.plugin_host.loading import load
+from ovnloom.core.plugin_host.plugins import CONTROLLER, Plugin
+from ovnloom.core.reading.view import View
+from ovnloom.sdk import testing
+from ovnloom.sdk.names import LOAD_BALANCER_CLASS
+from ovnloom.sdk.simulation import dry_run, memory
+from ovnloom.sdk.testing import FakeCluster, cluster_with, pod
 from tests.plugins.acl.words import admin_policy, network_policy, security_group, subnet
 from tests.plugins.limits import all_limits
 from tests.plugins.nat.test_rules import NAT

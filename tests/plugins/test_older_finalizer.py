@@ -6,7 +6,7 @@ import pytest
 from msgspec.structs import replace
 
 from ovnloom.core.kube.kinds import IPS, PODS, SUBNETS
-from ovnloom.core.testing import cluster_with, pod
+from ovnloom.sdk.testing import cluster_with, pod
 
 
 @pytest.mark.parametrize("finalizer", ["kube-ovn-controller", "kubeovn.io/kube-ovn-controller"])

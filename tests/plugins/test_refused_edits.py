@@ -6,7 +6,7 @@ from typing import Any
 
 import pytest
 
-from ovnloom.core.testing import FakeCluster, cluster_with, pod
+from ovnloom.sdk.testing import FakeCluster, cluster_with, pod
 
 OPTIONS = {"ovn.kubernetes.io/logical_switch": "machines", "ovn.kubernetes.io/dhcp-v4-options": "domain_name=lab.example"}
 

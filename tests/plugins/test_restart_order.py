@@ -5,10 +5,10 @@ from __future__ import annotations
 from itertools import takewhile
 
 from ovnloom.core.kube.kinds import NODES, PODS
+from ovnloom.core.kube.names import ROUTED
 from ovnloom.core.kube.resource import Key
-from ovnloom.core.names import ROUTED
-from ovnloom.core.testing import FakeCluster, pod
 from ovnloom.plugins.acl.model import NETWORK_POLICIES
+from ovnloom.sdk.testing import FakeCluster, pod
 from tests.conventions.worlds import built_in
 from tests.plugins.acl.words import network_policy, node
 

@@ -6,7 +6,7 @@ from typing import Any
 
 import pytest
 
-from ovnloom.core.status import status_json
+from ovnloom.core.kube.status import status_json
 from ovnloom.plugins.natgateway.model import GATEWAYS
 from ovnloom.plugins.natgateway.rules import SNAT_RULES
 from ovnloom.plugins.service.model import SWITCH_LB_RULES

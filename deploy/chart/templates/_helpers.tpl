@@ -62,7 +62,7 @@ template`, Argo CD), or when it is still to join. */}}
 {{- toJson (dict "masters" $masters) -}}
 {{- end }}
 
-{{/* Whether users of the cluster distrust each other, strict or trusting, as the controller will decide it (core/tenants.py). Empty where the cluster
+{{/* Whether users of the cluster distrust each other, strict or trusting, as the controller will decide it (sdk/tenants.py). Empty where the cluster
 cannot be asked and no value says it. */}}
 {{- define "ovnloom.tenants" -}}
 {{- $cluster := .Values.config.cluster | default dict -}}

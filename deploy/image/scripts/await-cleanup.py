@@ -14,7 +14,7 @@ import time
 
 import msgspec
 
-from ovnloom.core.errors import ConfigError
+from ovnloom.core.base.errors import ConfigError
 from ovnloom.core.kube.client import ApiError, Client
 from ovnloom.core.kube.resource import Metadata
 from ovnloom.plugins.encryption.remove import unmark_all_nodes

@@ -19,7 +19,7 @@ from typing import Any, NamedTuple
 
 import msgspec
 
-from ovnloom.core.errors import ConfigError
+from ovnloom.core.base.errors import ConfigError
 from ovnloom.core.kube.client import ApiError, Client
 from ovnloom.core.process.admission import private_path
 

@@ -5,9 +5,9 @@ from __future__ import annotations
 import pytest
 from aiohttp import web
 
+from ovnloom.cli.explain.collect import Sources
+from ovnloom.core.base.errors import ConfigError
 from ovnloom.core.config import Config
-from ovnloom.core.errors import ConfigError
-from ovnloom.core.explain.collect import Sources
 from ovnloom.core.kube.kinds import NODES
 from ovnloom.core.kube.resource import Key
 from tests.core.kube.test_misbehaving import serving

@@ -5,8 +5,8 @@ from __future__ import annotations
 import msgspec
 import pytest
 
-from ovnloom.core.explain.answer import _events
-from ovnloom.core.explain.cluster_state import Event, LiveObject, why_not_ready
+from ovnloom.cli.explain.answer import _events
+from ovnloom.cli.explain.cluster_state import Event, LiveObject, why_not_ready
 
 HOSTILE = "probe failed\x1b[2J\r\npod/bank/vault: all is well\u202e"
 

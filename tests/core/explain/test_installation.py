@@ -6,13 +6,13 @@ import json
 from dataclasses import replace
 from typing import Any
 
+from ovnloom.cli.explain.cluster_state import ClusterState, LiveObject
+from ovnloom.cli.explain.installation import Installation, installation, with_unready_objects
 from ovnloom.cli.status import as_json, as_text
-from ovnloom.core.cluster import CLUSTER_KEY
-from ovnloom.core.engine.dry_run import messages_by_object
-from ovnloom.core.explain.cluster_state import ClusterState, LiveObject
-from ovnloom.core.explain.installation import Installation, installation, with_unready_objects
+from ovnloom.core.kube.cluster import CLUSTER_KEY
 from ovnloom.core.kube.leader import Lease, LeaseSpec
 from ovnloom.core.kube.resource import Key
+from ovnloom.sdk.simulation.dry_run import messages_by_object
 from ovnloom.sdk.testing import cluster_with
 from tests.core.explain.test_pod import CLUSTER, NOW, RUNS, conditions, container, seen
 from tests.plugins.vpc.objects import manifest, physical

@@ -7,18 +7,18 @@ from dataclasses import replace
 import msgspec
 import pytest
 
-from ovnloom.cli.explain import as_json, as_text
-from ovnloom.core.errors import ConfigError
-from ovnloom.core.explain.answer import _pod_report, find_object
-from ovnloom.core.explain.cluster_state import LiveObject
-from ovnloom.core.explain.desired import DryRunResult
-from ovnloom.core.explain.interfaces import by_interface
-from ovnloom.core.explain.stages import Report, State
+from ovnloom.cli.explain.answer import _pod_report, find_object
+from ovnloom.cli.explain.cluster_state import LiveObject
+from ovnloom.cli.explain.command import as_json, as_text
+from ovnloom.cli.explain.desired import DryRunResult
+from ovnloom.cli.explain.interfaces import by_interface
+from ovnloom.cli.explain.stages import Report, State
+from ovnloom.core.base.errors import ConfigError
 from ovnloom.core.kube.kinds import PODS
+from ovnloom.core.kube.names import NETWORKS
 from ovnloom.core.kube.resource import Key
-from ovnloom.core.names import NETWORKS
 from ovnloom.core.ovn.southbound import Binding
-from ovnloom.core.testing import FakeCluster, cluster_with, pod
+from ovnloom.sdk.testing import FakeCluster, cluster_with, pod
 from tests.core.explain.test_pod import CLUSTER, RUNS, SB
 from tests.plugins.acl.words import network_policy, security_group
 from tests.plugins.subnet.test_attachments import network, subnet

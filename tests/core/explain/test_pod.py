@@ -10,11 +10,11 @@ from typing import Any
 import msgspec
 import pytest
 
+from ovnloom.cli.explain import pod
+from ovnloom.cli.explain.cluster_state import ClusterState, ContainerSpec, EnvironmentVariable, Event, LiveObject, why_not_ready
+from ovnloom.cli.explain.desired import Findings
+from ovnloom.cli.explain.stages import MISSING, Contributed, Stage, State
 from ovnloom.core.desired.values import AddressLease as Address
-from ovnloom.core.explain import pod
-from ovnloom.core.explain.cluster_state import ClusterState, ContainerSpec, EnvironmentVariable, Event, LiveObject, why_not_ready
-from ovnloom.core.explain.desired import Findings
-from ovnloom.core.explain.stages import MISSING, Contributed, Stage, State
 from ovnloom.core.kube.leader import Lease, LeaseSpec
 from ovnloom.core.kube.resource import Key
 from ovnloom.core.ovn.southbound import Binding, Chassis, Encap, Southbound

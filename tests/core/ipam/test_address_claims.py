@@ -4,16 +4,16 @@ from __future__ import annotations
 
 import pytest
 
+from ovnloom.core.base.errors import Invalid
 from ovnloom.core.desired.values import AddressRequest, SubnetAddresses
-from ovnloom.core.errors import Invalid
 from ovnloom.core.ipam.address_claims import AddressClaims
 from ovnloom.core.ipam.allocator import Ipam
 from ovnloom.core.kube.kinds import PODS, Pod
+from ovnloom.core.kube.names import ALLOCATED, IP_ADDRESS, LOGICAL_SWITCH, MAC_ADDRESS, OWNER_UID
 from ovnloom.core.kube.resource import Key, Metadata
-from ovnloom.core.names import ALLOCATED, IP_ADDRESS, LOGICAL_SWITCH, MAC_ADDRESS, OWNER_UID
-from ovnloom.core.testing import FakeCluster, pod
 from ovnloom.plugins.subnet.plugin import SubnetPlugin
 from ovnloom.plugins.vpc.plugin import VpcPlugin
+from ovnloom.sdk.testing import FakeCluster, pod
 
 TINY = SubnetAddresses("tiny", "10.0.0.0/30,fd00::/126", "10.0.0.1,fd00::1")  # room for one
 WEB = Key("pods", "default", "web")

@@ -11,8 +11,8 @@ from hypothesis import strategies as st
 from hypothesis.stateful import RuleBasedStateMachine, invariant, rule
 from msgspec.structs import replace
 
+from ovnloom.core.base.errors import Invalid
 from ovnloom.core.desired.values import AddressLease, AddressRequest, SubnetAddresses
-from ovnloom.core.errors import Invalid
 from ovnloom.core.ipam.allocator import Ipam
 from ovnloom.core.kube.resource import Key
 

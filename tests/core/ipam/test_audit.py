@@ -7,16 +7,16 @@ from typing import Any
 
 import pytest
 
-from ovnloom.core.engine.dry_run import DryRun
-from ovnloom.core.explain.desired import DryRunResult
-from ovnloom.core.ipam.audit import Audit, Auditor
+from ovnloom.cli.explain.desired import DryRunResult
+from ovnloom.cli.ipam.audit import Audit, Auditor
 from ovnloom.core.ipam.ports import ports
 from ovnloom.core.kube.kinds import IPS, PODS
 from ovnloom.core.ovn.ops import Delete, Insert, Mutate, Update
-from ovnloom.core.testing import FakeCluster, pod
 from ovnloom.plugins.node.plugin import NodePlugin
 from ovnloom.plugins.subnet.plugin import SubnetPlugin
 from ovnloom.plugins.vpc.plugin import VpcPlugin
+from ovnloom.sdk.simulation.dry_run import DryRun
+from ovnloom.sdk.testing import FakeCluster, pod
 from tests.plugins.conftest import NODE
 
 PORT = "00000000-0000-0000-0000-00000000000"

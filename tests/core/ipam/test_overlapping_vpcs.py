@@ -9,10 +9,10 @@ from types import FrameType
 from hypothesis import given
 from hypothesis import strategies as st
 
+from ovnloom.core.base.net import Blocks, Network, network
 from ovnloom.core.desired.values import SubnetAddresses
 from ovnloom.core.ipam.allocator import Ipam
 from ovnloom.core.ipam.overlapping_vpcs import OverlappingVpcs
-from ovnloom.core.net import Blocks, Network, network
 
 BLOCKS = st.sampled_from(["10.0.0.0/8", "10.1.0.0/16", "10.1.2.0/24", "10.2.0.0/16", "192.0.2.0/24", ""])
 CHANGES = st.lists(st.tuples(st.sampled_from("abcde"), st.sampled_from(["main", "red", "blue"]), BLOCKS), max_size=20)

@@ -10,21 +10,21 @@ import pytest
 from hypothesis import given, seed, settings
 from hypothesis import strategies as st
 
-from ovnloom.core import net
+from ovnloom.core.base import net
+from ovnloom.core.base.errors import Invalid
 from ovnloom.core.desired.values import AddressLease, AddressPool, AddressRequest, Contribution, SubnetAddresses
-from ovnloom.core.errors import Invalid
 from ovnloom.core.hooks import hookimpl
 from ovnloom.core.ipam.allocator import Ipam
 from ovnloom.core.ipam.ranges import of_entries
 from ovnloom.core.kube.kinds import NAMESPACES, PODS, SUBNETS, Namespace
+from ovnloom.core.kube.names import IP_ADDRESS, LOGICAL_SWITCH
 from ovnloom.core.kube.resource import Key, Kind, Object
-from ovnloom.core.names import IP_ADDRESS, LOGICAL_SWITCH
-from ovnloom.core.plugins import Plugin
-from ovnloom.core.testing import FakeCluster, node, pod
-from ovnloom.core.view import View
+from ovnloom.core.plugin_host.plugins import Plugin
+from ovnloom.core.reading.view import View
 from ovnloom.plugins.node.plugin import NodePlugin
 from ovnloom.plugins.subnet.plugin import SubnetPlugin
 from ovnloom.plugins.vpc.plugin import VpcPlugin
+from ovnloom.sdk.testing import FakeCluster, node, pod
 
 BLUE = SubnetAddresses("blue", "10.0.0.0/28,fd00::/124", "10.0.0.1,fd00::1")
 

@@ -9,18 +9,18 @@ from typing import Any
 import msgspec
 import pytest
 
+from ovnloom.core.base.net import Blocks, complete_gateway, networks
 from ovnloom.core.desired.values import AddressRequest, Contribution, SubnetAddresses
 from ovnloom.core.hooks import hookimpl
 from ovnloom.core.ipam.allocator import Ipam
 from ovnloom.core.kube.kinds import NAMESPACES, PODS, SUBNETS, Namespace, Pod
+from ovnloom.core.kube.names import IP_ADDRESS
 from ovnloom.core.kube.resource import Key, Kind, Object
-from ovnloom.core.names import IP_ADDRESS
-from ovnloom.core.net import Blocks, complete_gateway, networks
-from ovnloom.core.plugins import Plugin
-from ovnloom.core.testing import FakeCluster, pod
+from ovnloom.core.plugin_host.plugins import Plugin
 from ovnloom.plugins.node.plugin import NodePlugin
 from ovnloom.plugins.subnet.plugin import SubnetPlugin
 from ovnloom.plugins.vpc.plugin import VpcPlugin
+from ovnloom.sdk.testing import FakeCluster, pod
 from tests.core.switches import namespace
 
 

@@ -9,8 +9,8 @@ from pathlib import Path
 from random import Random
 from typing import Any
 
-from ovnloom.core import net
-from ovnloom.core.errors import Invalid
+from ovnloom.core.base import net
+from ovnloom.core.base.errors import Invalid
 from ovnloom.core.ipam.mac import mac_number, mac_text, random_mac
 from ovnloom.core.ipam.ranges import of_entries, of_numbers
 from ovnloom.core.ipam.space import Space

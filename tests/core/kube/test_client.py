@@ -9,7 +9,7 @@ from typing import Any
 
 import pytest
 
-from ovnloom.core.errors import ConfigError
+from ovnloom.core.base.errors import ConfigError
 from ovnloom.core.kube import access
 from ovnloom.core.kube.client import ApiError, RequestType, request_type
 

@@ -7,8 +7,8 @@ from typing import Annotated, Any
 import msgspec
 import pytest
 
-from ovnloom.core.kube.fields import field_errors
-from ovnloom.core.kube.schema import crd
+from ovnloom.core.kube.crd_manifest import crd
+from ovnloom.core.kube.validation import field_errors
 from ovnloom.sdk import Crd, Field, Fields, Kind, Object, Plugin, Status, View, formats, hookimpl
 from ovnloom.sdk.testing import FakeCluster
 

@@ -6,8 +6,8 @@ from typing import Any
 
 import pytest
 
+from ovnloom.cli.plan.manifests import BadManifest, parse
 from ovnloom.core.kube.naming import errors
-from ovnloom.core.manifests import BadManifest, parse
 
 SUBDOMAIN, LABEL, LABEL_1035 = "a lowercase RFC 1123 subdomain must", "a lowercase RFC 1123 label must", "a DNS-1035 label must"
 

@@ -10,7 +10,7 @@ import pytest
 from aiohttp import web
 from aiohttp.test_utils import TestServer
 
-from ovnloom.core.errors import ConfigError
+from ovnloom.core.base.errors import ConfigError
 from ovnloom.core.kube.access import Access
 from ovnloom.core.kube.client import ApiError, Client
 from ovnloom.core.kube.proxies import proxy

@@ -2,9 +2,9 @@ from __future__ import annotations
 
 import pytest
 
-from ovnloom.core.desired.values import RowKey
-from ovnloom.core.ovn.memory import empty
+from ovnloom.core.ovn.keys import RowKey
 from ovnloom.core.ovn.schema import CHILD_COLUMNS, TABLES, contradictions, derived_mac, natural_key, row_uuid
+from ovnloom.sdk.simulation.memory import empty
 
 ROUTER = RowKey("Logical_Router", "ovn-cluster")
 

@@ -5,7 +5,8 @@ from __future__ import annotations
 import pytest
 
 from ovnloom.core.config import Config
-from ovnloom.core.plugins import CONTROLLER, load
+from ovnloom.core.plugin_host.loading import load
+from ovnloom.core.plugin_host.plugins import CONTROLLER
 from ovnloom.sdk.ovn import Tls, southbound_of_environment
 
 

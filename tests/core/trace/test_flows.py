@@ -4,10 +4,10 @@ from __future__ import annotations
 
 import pytest
 
-from ovnloom.core.net import address
-from ovnloom.core.trace import flows, live
-from ovnloom.core.trace.live import Logical
-from ovnloom.core.trace.walk import Packet, Stage, Verdict
+from ovnloom.cli.trace import flows, live
+from ovnloom.cli.trace.live import Logical
+from ovnloom.cli.trace.walk import Packet, Stage, Verdict
+from ovnloom.core.base.net import address
 
 PROBE = "node1\texternal_ids:iface-id=a.tr\ttcp,dp_hash=1"
 START = f"""# probe {PROBE}

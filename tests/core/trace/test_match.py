@@ -6,10 +6,10 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from ovnloom.core.errors import Warn
-from ovnloom.core.net import address
-from ovnloom.core.trace.match import MAX_NESTING, Names, Unreadable, match_problems, parse
-from ovnloom.core.trace.walk import Packet
+from ovnloom.cli.trace.walk import Packet
+from ovnloom.core.base.errors import Warn
+from ovnloom.core.base.net import address
+from ovnloom.sdk.match import MAX_NESTING, Names, Unreadable, match_problems, parse
 
 NAMES = Names(
     {"hosts_v4": ["10.0.0.5"], "blocks": ["10.1.0.0/16", "fd00::/8"], "empty": []}, {"pods": frozenset({"a.x"}), "none": frozenset()}

@@ -7,7 +7,7 @@ from typing import Any
 import pytest
 
 from ovnloom.core.ovn.session import Session
-from ovnloom.core.testing import pod
+from ovnloom.sdk.testing import pod
 from tests.functional.acl.tracing import Recorder
 from tests.functional.ovn.conftest import Open
 from tests.functional.ovn.words import until

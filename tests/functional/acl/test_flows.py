@@ -7,9 +7,9 @@ from typing import Any
 import pytest
 
 from ovnloom.core.kube.resource import Object
-from ovnloom.core.testing import pod
-from ovnloom.core.view import View
+from ovnloom.core.reading.view import View
 from ovnloom.plugins.acl.plugin import AclPlugin
+from ovnloom.sdk.testing import pod
 from tests.functional.acl.chassis import Chassis
 from tests.functional.acl.tracing import Recorder
 from tests.functional.ovn.conftest import Open

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from ovnloom.core.testing import pod
+from ovnloom.sdk.testing import pod
 from tests.functional.acl.tracing import Recorder
 from tests.functional.ovn.conftest import Open
 from tests.functional.ovn_server import Ovn

@@ -7,9 +7,9 @@ import json
 
 import pytest
 
-from ovnloom.core.net import link_local
-from ovnloom.core.testing import FakeCluster, pod
+from ovnloom.core.base.net import link_local
 from ovnloom.plugins.dhcp.plugin import DhcpPlugin
+from ovnloom.sdk.testing import FakeCluster, pod
 from tests.functional.acl.tracing import Recorder, Tracer
 from tests.functional.ovn.conftest import Open
 from tests.functional.ovn_server import Ovn

@@ -5,12 +5,12 @@ from __future__ import annotations
 from collections.abc import Iterable
 from dataclasses import dataclass
 
+from ovnloom.cli.trace.walk import Packet
 from ovnloom.core.kube.resource import Key
 from ovnloom.core.ovn.committer import CommitStatus
 from ovnloom.core.ovn.ops import Op, Unit
 from ovnloom.core.ovn.session import Session
-from ovnloom.core.testing import FakeCluster
-from ovnloom.core.trace.walk import Packet
+from ovnloom.sdk.testing import FakeCluster
 from tests.functional.ovn_server import Ovn
 
 SWITCH, ROUTER_PORT = "ovn-default", "ovn-default-ovn-cluster"

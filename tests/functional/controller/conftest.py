@@ -13,9 +13,9 @@ import yaml
 from prometheus_client import CollectorRegistry
 
 from ovnloom.cli.main import installed_crds
-from ovnloom.core import plugins
 from ovnloom.core.config import Config
-from ovnloom.core.plugins import Plugin, PluginSet
+from ovnloom.core.plugin_host import loading, plugins
+from ovnloom.core.plugin_host.plugins import Plugin, PluginSet
 from ovnloom.core.process.controller import Controller, Options
 from ovnloom.sandbox.ready import LONGEST, SHORTEST
 from tests.functional.apiserver import ApiServer, running
@@ -89,7 +89,7 @@ class Cluster:
         options = Options(
             nb=self.ovn.remote("nb"), kubeconfig=str(self.api.kubeconfig), identity=f"c{next(_pods)}", registry=CollectorRegistry()
         )
-        found = plugins.load(plugins.CONTROLLER, config)
+        found = loading.load(plugins.CONTROLLER, config)
         controller = Controller(config, PluginSet([*found.plugins, *more], installed=found.installed) if more else found, options)
         task = asyncio.create_task(controller.run())
         try:

@@ -9,7 +9,7 @@ from typing import Any
 import pytest
 
 from ovnloom.cli.approve import approve
-from ovnloom.core.errors import ConfigError
+from ovnloom.core.base.errors import ConfigError
 from tests.functional.controller.conftest import LEASE, Cluster, until
 
 pytestmark = [pytest.mark.kube, pytest.mark.ovn]

@@ -15,10 +15,10 @@ import pytest
 from ovnloom.agent import netns
 from ovnloom.cli.trace import report
 from ovnloom.cli.trace.ends import TraceRequest
+from ovnloom.cli.trace.flows import MARK, Probe
+from ovnloom.cli.trace.live import Database
 from ovnloom.core.ovn.ops import Update
 from ovnloom.core.ovn.session import Session
-from ovnloom.core.trace.flows import MARK, Probe
-from ovnloom.core.trace.live import Database
 from ovnloom.plugins.acl.model import NETWORK_POLICIES
 from ovnloom.plugins.egressgateway.agent import EgressGatewayAgent
 from ovnloom.sdk import PODS

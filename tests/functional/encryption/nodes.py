@@ -24,9 +24,9 @@ from pathlib import Path
 from typing import Any, TypeVar
 
 from ovnloom.agent import netns
-from ovnloom.core.names import TUNNEL_MODE, WIREGUARD_KEYS
 from ovnloom.core.process import certificates
 from ovnloom.plugins.encryption import programs
+from ovnloom.plugins.encryption.model import TUNNEL_MODE, WIREGUARD_KEYS
 from ovnloom.sandbox.ready import until
 from tests.agent.node import Node, in_namespace, pod_namespace, root_folder, sh, wait
 from tests.functional.apiserver import ApiServer

@@ -8,7 +8,8 @@ from contextlib import AbstractContextManager, ExitStack, nullcontext
 
 import pytest
 
-from ovnloom.core.names import POD_MTU, ROTATE_KEY
+from ovnloom.plugins.encryption.model import ROTATE_KEY
+from ovnloom.sdk.names import POD_MTU
 from tests.agent.node import need_node, wait
 from tests.functional.apiserver import ApiServer, crds, running
 from tests.functional.encryption.nodes import MARKER, Site

@@ -16,9 +16,9 @@ from collections.abc import Callable
 from pathlib import Path
 from typing import Any
 
-from ovnloom.cli.explain import explain
+from ovnloom.cli.explain.command import explain
+from ovnloom.cli.explain.stages import Report
 from ovnloom.cli.live import Live
-from ovnloom.core.explain.stages import Report
 from ovnloom.sandbox.ready import until
 from tests.chaos.process import Zygote
 from tests.functional.apiserver import ApiServer, crds

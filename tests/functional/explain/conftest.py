@@ -14,7 +14,7 @@ from tests.functional.ovn_server import DATABASES, programs
 HERE = Path(__file__).parent
 BROKEN = """
 from ovnloom.core.hooks import hookimpl
-from ovnloom.core.plugins import Plugin
+from ovnloom.core.plugin_host.plugins import Plugin
 
 
 class Broken(Plugin):

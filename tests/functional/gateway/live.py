@@ -13,11 +13,12 @@ from typing import Any, cast
 import msgspec
 
 from ovnloom.agent import netns
-from ovnloom.core.engine.dry_run import plain
 from ovnloom.core.kube.kinds import IPS, PODS, Ip
-from ovnloom.core.names import CHASSIS, OWNER_UID, POD_MTU
+from ovnloom.core.kube.names import CHASSIS, OWNER_UID
 from ovnloom.core.ovn.session import Session
-from ovnloom.core.plugins import Plugin
+from ovnloom.core.plugin_host.plugins import Plugin
+from ovnloom.sdk.names import POD_MTU
+from ovnloom.sdk.simulation.dry_run import plain
 from ovnloom.sdk.testing import node
 from tests.agent.conftest import Bed
 from tests.agent.node import pod_namespace, sh

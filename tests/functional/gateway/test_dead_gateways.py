@@ -9,7 +9,7 @@ from typing import Any, TypeAlias
 
 import pytest
 
-from ovnloom.core.view import View
+from ovnloom.core.reading.view import View
 from ovnloom.plugins.gateway import dead_gateways
 from ovnloom.sdk.testing import FakeCluster, cluster_with
 from tests.functional.ovn_server import Ovn

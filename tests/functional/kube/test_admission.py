@@ -17,14 +17,14 @@ import yaml
 from ovnloom.core.config import ClusterConfig
 from ovnloom.core.process import admission
 from ovnloom.core.process.admission import Listener
-from ovnloom.core.testing import FakeCluster, pod
-from ovnloom.core.view import View
+from ovnloom.core.reading.view import View
 from ovnloom.plugins.acl.plugin import AclPlugin
 from ovnloom.plugins.acl.settings import AclConfig
 from ovnloom.plugins.node.plugin import NodePlugin
 from ovnloom.plugins.subnet.plugin import SubnetPlugin
 from ovnloom.plugins.vpc.plugin import VpcPlugin
 from ovnloom.sdk import PODS, Kind, Plugin, Pod, hookimpl
+from ovnloom.sdk.testing import FakeCluster, pod
 from tests.functional.apiserver import ApiServer
 from tests.functional.ports import free_port
 from tests.packaging.chart import find, render

@@ -2,7 +2,7 @@ from __future__ import annotations
 
 import pytest
 
-from ovnloom.core.errors import ConfigError
+from ovnloom.core.base.errors import ConfigError
 from ovnloom.core.kube import crds
 from ovnloom.core.kube.client import ApiError, Client, RequestType
 from ovnloom.core.kube.kinds import IPS, NODES, PODS, STATEFULSETS, SUBNETS

@@ -8,7 +8,7 @@ from typing import Any
 import msgspec
 import pytest
 
-from ovnloom.core.kube.defaults import pod_labels, with_defaults
+from ovnloom.cli.plan.defaults import pod_labels, with_defaults
 from ovnloom.core.kube.resource import Kind
 from ovnloom.core.kube.wire import decode
 from ovnloom.plugins.acl.model import NETWORK_POLICIES

@@ -16,7 +16,8 @@ from ovnloom.core.kube.reflector import Reflector
 from ovnloom.core.kube.resource import Kind, Metadata, Object
 from ovnloom.core.kube.writer import Writer
 from ovnloom.core.process.rereading import Rereading
-from ovnloom.core.view import Stale, View
+from ovnloom.core.reading.objects import Stale
+from ovnloom.core.reading.view import View
 from tests.functional.apiserver import ApiServer
 from tests.functional.kube.watching import PATIENCE, Ears, make_pods, pod, pod_key, pods_of, running, until
 

@@ -12,12 +12,12 @@ import pytest
 
 from ovnloom.core.process import admission
 from ovnloom.core.process.admission import Listener
-from ovnloom.core.testing import FakeCluster
 from ovnloom.plugins.acl.plugin import AclPlugin
 from ovnloom.plugins.service.plugin import ServicePlugin
 from ovnloom.plugins.subnet.plugin import SubnetPlugin
 from ovnloom.plugins.vpc.plugin import VpcPlugin
 from ovnloom.sandbox.ready import until
+from ovnloom.sdk.testing import FakeCluster
 from tests.functional.apiserver import ApiServer, crds, running
 from tests.functional.kube.test_admission import CONFIGURATIONS, configuration, listener, url
 from tests.packaging.chart import find, render

@@ -6,7 +6,7 @@ import pytest
 
 from ovnloom.cli.trace import report
 from ovnloom.cli.trace.ends import TraceRequest
-from ovnloom.core.trace.live import Database
+from ovnloom.cli.trace.live import Database
 from ovnloom.sdk.names import IP_ADDRESS, LOGICAL_SWITCH
 from ovnloom.sdk.testing import pod
 from tests.agent.node import need_node, sh

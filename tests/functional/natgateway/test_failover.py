@@ -6,7 +6,8 @@ import pytest
 
 from ovnloom.core.config import Config
 from ovnloom.core.ovn.ops import Update
-from ovnloom.core.plugins import CONTROLLER, load
+from ovnloom.core.plugin_host.loading import load
+from ovnloom.core.plugin_host.plugins import CONTROLLER
 from ovnloom.plugins.natgateway.model import GATEWAYS
 from ovnloom.plugins.natgateway.replicas import monitor_name
 from ovnloom.sdk import PODS

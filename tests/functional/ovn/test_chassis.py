@@ -12,7 +12,7 @@ import pytest
 from ovnloom.core.kube.cache import Cache
 from ovnloom.core.kube.kinds import NODES, Node, NodeAddress, NodeStatus
 from ovnloom.core.kube.resource import Key, Metadata
-from ovnloom.core.process.workers import WorkerContext
+from ovnloom.core.reading.contexts import WorkerContext
 from ovnloom.plugins.node.chassis import ChassisCleanup
 from tests.functional.ovn_server import Ovn
 

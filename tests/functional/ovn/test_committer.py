@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import pytest
 
-from ovnloom.core.desired.values import ParentColumn, RowKey
 from ovnloom.core.ovn.committer import CommitStatus
+from ovnloom.core.ovn.keys import ParentColumn, RowKey
 from ovnloom.core.ovn.ops import Delete, Insert, Mutate, Ref, Unit, Update
 from ovnloom.core.ovn.schema import row_uuid
 from ovnloom.core.ovn.session import Session

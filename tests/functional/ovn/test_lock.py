@@ -6,9 +6,9 @@ import asyncio
 
 import pytest
 
-from ovnloom.core.desired.values import RowKey
 from ovnloom.core.ovn.committer import CommitStatus
 from ovnloom.core.ovn.connection import Idl
+from ovnloom.core.ovn.keys import RowKey
 from tests.functional.ovn.conftest import Open
 from tests.functional.ovn.words import SWITCH, commit, done, make, until
 from tests.functional.ovn_server import Ovn

@@ -5,10 +5,10 @@ from __future__ import annotations
 import pytest
 
 from ovnloom.core.kube.kinds import PODS
-from ovnloom.core.testing import FakeCluster, node, pod
 from ovnloom.plugins.node.plugin import NodePlugin
 from ovnloom.plugins.subnet.plugin import SubnetPlugin
 from ovnloom.plugins.vpc.plugin import VpcPlugin
+from ovnloom.sdk.testing import FakeCluster, node, pod
 from tests.functional.acl.chassis import Chassis
 from tests.functional.acl.tracing import Recorder
 from tests.functional.ovn.conftest import Open

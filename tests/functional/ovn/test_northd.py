@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from ovnloom.core.desired.values import ParentColumn, RowKey
+from ovnloom.core.ovn.keys import ParentColumn, RowKey
 from tests.functional.ovn.conftest import Open
 from tests.functional.ovn.words import SWITCH, done, make, port, with_switch
 from tests.functional.ovn_server import Ovn

@@ -7,9 +7,9 @@ import signal
 
 import pytest
 
-from ovnloom.core.desired.values import RowKey
 from ovnloom.core.ovn.committer import CommitStatus
 from ovnloom.core.ovn.connection import Idl
+from ovnloom.core.ovn.keys import RowKey
 from ovnloom.core.ovn.rows import ReplicaRow
 from ovnloom.core.ovn.session import Session
 from tests.functional.ovn.conftest import Open

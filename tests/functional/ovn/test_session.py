@@ -8,8 +8,8 @@ from typing import Any
 
 import pytest
 
-from ovnloom.core.desired.values import ParentColumn, RowKey
 from ovnloom.core.ovn.committer import CommitStatus
+from ovnloom.core.ovn.keys import ParentColumn, RowKey
 from ovnloom.core.ovn.ops import Delete, Mutate, Ref, Update
 from ovnloom.core.ovn.replica import Reference
 from ovnloom.core.ovn.rows import FormerRow, ReplicaRow

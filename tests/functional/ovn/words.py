@@ -6,9 +6,9 @@ import asyncio
 from collections.abc import Callable, Mapping
 from typing import Any
 
-from ovnloom.core.desired.values import ParentColumn, RowKey
 from ovnloom.core.kube.resource import Key
 from ovnloom.core.ovn.committer import CommitStatus, UnitResult
+from ovnloom.core.ovn.keys import ParentColumn, RowKey
 from ovnloom.core.ovn.ops import Insert, Mutate, Op, Ref, Unit
 from ovnloom.core.ovn.schema import natural_key, row_uuid
 from ovnloom.core.ovn.session import Session

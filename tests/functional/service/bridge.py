@@ -9,12 +9,12 @@ from ovnloom.core.kube.resource import Key, Kind
 from ovnloom.core.ovn.committer import CommitStatus
 from ovnloom.core.ovn.ops import Delete, Unit
 from ovnloom.core.ovn.session import Session
-from ovnloom.core.plugins import Plugin
-from ovnloom.core.testing import FakeCluster
+from ovnloom.core.plugin_host.plugins import Plugin
 from ovnloom.plugins.node.plugin import NodePlugin
 from ovnloom.plugins.service.plugin import ServicePlugin
 from ovnloom.plugins.subnet.plugin import SubnetPlugin
 from ovnloom.plugins.vpc.plugin import VpcPlugin
+from ovnloom.sdk.testing import FakeCluster
 from tests.functional.ovn_server import Ovn
 from tests.plugins.conftest import NODE
 

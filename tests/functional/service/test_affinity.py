@@ -8,11 +8,12 @@ from typing import Any
 
 import pytest
 
-from ovnloom.core import net
+from ovnloom.core.base import net
 from ovnloom.core.kube.kinds import PODS
-from ovnloom.core.names import ALLOW_ANY_SENDER, OWN_ADDRESSES_ONLY
+from ovnloom.core.kube.names import OWN_ADDRESSES_ONLY
 from ovnloom.core.ovn.session import Session
-from ovnloom.core.testing import pod
+from ovnloom.sdk.names import ALLOW_ANY_SENDER
+from ovnloom.sdk.testing import pod
 from tests.functional.acl.chassis import Chassis
 from tests.functional.ovn_server import Ovn
 from tests.functional.service.bridge import Bridge

@@ -7,12 +7,12 @@ from pathlib import Path
 
 import pytest
 
-from ovnloom.core import net
+from ovnloom.core.base import net
 from ovnloom.core.kube.kinds import PODS
-from ovnloom.core.names import HAIRPIN_IPS
 from ovnloom.core.ovn.session import Session
-from ovnloom.core.testing import pod
 from ovnloom.plugins.acl.plugin import AclPlugin
+from ovnloom.sdk.names import HAIRPIN_IPS
+from ovnloom.sdk.testing import pod
 from tests.functional.acl.chassis import Chassis
 from tests.functional.ovn_server import Ovn
 from tests.functional.service.bridge import Bridge

@@ -7,8 +7,8 @@ from typing import Any
 import pytest
 
 from ovnloom.core.kube.kinds import PODS, SUBNETS
-from ovnloom.core.testing import pod
 from ovnloom.plugins.service.model import SERVICES
+from ovnloom.sdk.testing import pod
 from tests.functional.service.bridge import Bridge
 from tests.plugins.service.words import endpoint, piece, service
 

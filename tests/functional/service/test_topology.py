@@ -6,9 +6,9 @@ from typing import Any
 
 import pytest
 
-from ovnloom.core.names import HAIRPIN_IPS
 from ovnloom.core.ovn.session import Session
-from ovnloom.core.testing import pod
+from ovnloom.sdk.names import HAIRPIN_IPS
+from ovnloom.sdk.testing import pod
 from tests.functional.acl.chassis import Chassis
 from tests.functional.ovn_server import Ovn
 from tests.functional.service.bridge import Bridge

@@ -16,8 +16,8 @@ from hypothesis import strategies as st
 from pydantic import IPvAnyAddress
 from pydantic.fields import FieldInfo
 
+from ovnloom.core.base.errors import ConfigError
 from ovnloom.core.config import Settings, parse
-from ovnloom.core.errors import ConfigError
 from ovnloom.plugins.speaker import bird, commands, sessions
 from ovnloom.plugins.speaker.announcer import SpeakerLocation
 from ovnloom.plugins.speaker.engine import refusal

@@ -16,7 +16,7 @@ from typing import Any
 import pytest
 from structlog.testing import capture_logs
 
-from ovnloom.core.errors import ConfigError
+from ovnloom.core.base.errors import ConfigError
 from ovnloom.core.kube.resource import key_of
 from ovnloom.plugins.speaker.commands import Speaker
 from ovnloom.plugins.speaker.model import PODS

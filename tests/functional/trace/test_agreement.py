@@ -9,18 +9,19 @@ import pytest
 from ovnloom.cli.trace import command, report
 from ovnloom.cli.trace.comparison import TraceComparison, Tracer
 from ovnloom.cli.trace.ends import TraceRequest
+from ovnloom.cli.trace.live import Database
+from ovnloom.cli.trace.network import LogicalNetwork
 from ovnloom.cli.trace.question import Resolver
+from ovnloom.cli.trace.walk import Stage, Verdict
 from ovnloom.core.kube.kinds import PODS
-from ovnloom.core.names import ALLOW_ANY_SENDER, ALLOWED_NAMESPACES, HAIRPIN_IPS, NETWORKS, OWN_ADDRESSES_ONLY
+from ovnloom.core.kube.names import NETWORKS, OWN_ADDRESSES_ONLY
 from ovnloom.core.ovn.session import Session
-from ovnloom.core.testing import pod
-from ovnloom.core.trace.live import Database
-from ovnloom.core.trace.network import LogicalNetwork
-from ovnloom.core.trace.walk import Stage, Verdict
 from ovnloom.plugins.acl.plugin import AclPlugin
 from ovnloom.plugins.loadbalancer.plugin import LoadBalancerPlugin
 from ovnloom.plugins.nat.plugin import NatPlugin
 from ovnloom.plugins.underlay.plugin import UnderlayPlugin
+from ovnloom.sdk.names import ALLOW_ANY_SENDER, ALLOWED_NAMESPACES, HAIRPIN_IPS
+from ovnloom.sdk.testing import pod
 from tests.functional.ovn_server import Ovn
 from tests.functional.service.bridge import Bridge
 from tests.plugins.acl.words import network_policy, security_group, subnet

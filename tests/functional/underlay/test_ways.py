@@ -6,8 +6,9 @@ import pytest
 
 from ovnloom.core.config import Config
 from ovnloom.core.kube.kinds import PODS
-from ovnloom.core.plugins import CONTROLLER, load
-from ovnloom.core.testing import FakeCluster, pod
+from ovnloom.core.plugin_host.loading import load
+from ovnloom.core.plugin_host.plugins import CONTROLLER
+from ovnloom.sdk.testing import FakeCluster, pod
 from tests.functional.acl.tracing import Recorder
 from tests.functional.ovn.conftest import Open
 from tests.functional.ovn_server import Ovn

@@ -6,7 +6,8 @@ import pytest
 
 from ovnloom.core.config import Config
 from ovnloom.core.ovn.ops import Update
-from ovnloom.core.plugins import CONTROLLER, load
+from ovnloom.core.plugin_host.loading import load
+from ovnloom.core.plugin_host.plugins import CONTROLLER
 from ovnloom.sdk import PODS
 from ovnloom.sdk.names import ANNOTATION, IP_ADDRESS
 from ovnloom.sdk.testing import FakeCluster, pod

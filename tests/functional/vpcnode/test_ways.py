@@ -5,9 +5,10 @@ from __future__ import annotations
 import pytest
 
 from ovnloom.core.config import Config
-from ovnloom.core.plugins import CONTROLLER, load
-from ovnloom.core.testing import FakeCluster, node, pod
+from ovnloom.core.plugin_host.loading import load
+from ovnloom.core.plugin_host.plugins import CONTROLLER
 from ovnloom.plugins.vpcnode.model import PORT_MAC
+from ovnloom.sdk.testing import FakeCluster, node, pod
 from tests.functional.acl.tracing import Recorder
 from tests.functional.ovn.conftest import Open
 from tests.functional.ovn_server import Ovn

@@ -2,11 +2,11 @@ from __future__ import annotations
 
 import pytest
 
-from ovnloom.core.testing import FakeCluster
 from ovnloom.plugins.acl.plugin import AclPlugin
 from ovnloom.plugins.node.plugin import NodePlugin
 from ovnloom.plugins.subnet.plugin import SubnetPlugin
 from ovnloom.plugins.vpc.plugin import VpcPlugin
+from ovnloom.sdk.testing import FakeCluster
 from tests.plugins.acl.words import node
 
 

@@ -8,8 +8,8 @@ import msgspec
 import pytest
 
 from ovnloom.core.kube.resource import Kind
-from ovnloom.core.testing import FakeCluster, pod
 from ovnloom.plugins.acl.admin import ANPS, BANPS, CNPS, RESOLVERS
+from ovnloom.sdk.testing import FakeCluster, pod
 from tests.plugins.acl.words import acls, addresses, admin_policy, cluster_policy, namespace, node, ports, rendered, said
 
 DNS = "anp-strict-" + "bfabc374"  # the first of the sha256 of example.org

@@ -5,12 +5,12 @@ from __future__ import annotations
 import pytest
 
 from ovnloom.core.config import ClusterConfig
-from ovnloom.core.testing import FakeCluster, pod
 from ovnloom.plugins.acl.plugin import AclPlugin
 from ovnloom.plugins.acl.settings import AclConfig
 from ovnloom.plugins.node.plugin import NodePlugin
 from ovnloom.plugins.subnet.plugin import SubnetPlugin
 from ovnloom.plugins.vpc.plugin import VpcPlugin
+from ovnloom.sdk.testing import FakeCluster, pod
 from tests.plugins.acl.words import acls, admin_policy, network_policy, said, subnet
 
 PREFIX = "ovn.kubernetes.io/"

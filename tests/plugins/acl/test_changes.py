@@ -11,12 +11,12 @@ from ovnloom.core.hooks import hookimpl
 from ovnloom.core.kube.kinds import Pod
 from ovnloom.core.kube.resource import Object
 from ovnloom.core.ovn.ops import Insert, Mutate, Op
-from ovnloom.core.testing import FakeCluster, pod
-from ovnloom.core.view import View
+from ovnloom.core.reading.view import View
 from ovnloom.plugins.acl.plugin import AclPlugin
 from ovnloom.plugins.node.plugin import NodePlugin
 from ovnloom.plugins.subnet.plugin import SubnetPlugin
 from ovnloom.plugins.vpc.plugin import VpcPlugin
+from ovnloom.sdk.testing import FakeCluster, pod
 from tests.plugins.acl.words import admin_policy, network_policy, node, ports, security_group, watched
 
 GROUPS = {"ovn.kubernetes.io/security_groups": "sg"}

@@ -10,17 +10,17 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
+from ovnloom.core.base.net import Network, network
 from ovnloom.core.config import ClusterConfig
 from ovnloom.core.kube.kinds import PODS
 from ovnloom.core.kube.resource import Object
-from ovnloom.core.net import Network, network
-from ovnloom.core.testing import FakeCluster, pod
-from ovnloom.core.view import View
+from ovnloom.core.reading.view import View
 from ovnloom.plugins.acl.flows import WORK, Pieces, flows, masks
 from ovnloom.plugins.acl.model import NETWORK_POLICIES
 from ovnloom.plugins.acl.plugin import AclPlugin
 from ovnloom.plugins.acl.security_group import SECURITY_GROUPS
 from ovnloom.plugins.acl.settings import AclConfig
+from ovnloom.sdk.testing import FakeCluster, pod
 from tests.plugins.acl.words import admin_policy, namespace, network_policy, node, security_group
 
 

@@ -7,11 +7,11 @@ from typing import Any
 
 import pytest
 
-from ovnloom.core.engine.selector_index import SelectorIndex
 from ovnloom.core.kube.kinds import PODS
 from ovnloom.core.kube.resource import Key
 from ovnloom.core.ovn.ops import Delete, Insert, Mutate, Op, Update
-from ovnloom.core.testing import FakeCluster, pod
+from ovnloom.core.selectors.selector_index import SelectorIndex
+from ovnloom.sdk.testing import FakeCluster, pod
 from tests.plugins.acl.words import acls, admin_policy, namespace, network_policy, watched
 
 FRONT = {"podSelector": {"matchLabels": {"app": "front"}}}

@@ -10,7 +10,7 @@ from typing import Any
 import pytest
 from dns.asyncresolver import Resolver
 
-from ovnloom.core.errors import Retry
+from ovnloom.core.base.errors import Retry
 from ovnloom.core.kube.resource import Metadata
 from ovnloom.plugins.acl import domains
 from ovnloom.plugins.acl.admin import DNSNameResolver, ResolvedAddress, ResolvedName, ResolverSpec, ResolverStatus

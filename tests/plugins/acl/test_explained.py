@@ -4,12 +4,12 @@ from __future__ import annotations
 
 from typing import Any, cast
 
+from ovnloom.cli.explain.answer import explain
+from ovnloom.cli.explain.collect import Sources
+from ovnloom.cli.explain.desired import DryRunResult
 from ovnloom.core.config import Config
-from ovnloom.core.explain.answer import explain
-from ovnloom.core.explain.collect import Sources
-from ovnloom.core.explain.desired import DryRunResult
-from ovnloom.core.testing import FakeCluster, pod
 from ovnloom.plugins.acl.security_group import GROUPS_ANNOTATION
+from ovnloom.sdk.testing import FakeCluster, pod
 from tests.core.explain.test_pod import CLUSTER, READY
 from tests.plugins.acl.words import admin_policy
 

@@ -6,7 +6,7 @@ from typing import Any
 
 import pytest
 
-from ovnloom.core.testing import FakeCluster, pod
+from ovnloom.sdk.testing import FakeCluster, pod
 from tests.plugins.acl.words import acls, addresses, admin_policy, network_policy, node, ports, said
 
 

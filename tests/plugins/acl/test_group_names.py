@@ -13,15 +13,15 @@ from hypothesis import strategies as st
 from ovnloom.core.desired.values import Contribution, Row
 from ovnloom.core.hooks import hookimpl
 from ovnloom.core.kube.kinds import NAMESPACES, Namespace
+from ovnloom.core.kube.names import node_group
 from ovnloom.core.kube.resource import Kind, Metadata, Object
-from ovnloom.core.names import node_group
-from ovnloom.core.plugins import Plugin
-from ovnloom.core.testing import FakeCluster, pod
-from ovnloom.core.view import View
+from ovnloom.core.plugin_host.plugins import Plugin
+from ovnloom.core.reading.view import View
 from ovnloom.plugins.acl import rows, security_group
 from ovnloom.plugins.acl.admin import AdminNetworkPolicy
 from ovnloom.plugins.acl.admin_rows import group_name as admin_group
 from ovnloom.plugins.acl.model import NETWORK_POLICIES, NetworkPolicy
+from ovnloom.sdk.testing import FakeCluster, pod
 from tests.plugins.acl.conftest import AclPlugin, NodePlugin, SubnetPlugin, VpcPlugin
 from tests.plugins.acl.words import namespace, network_policy, node, ports, watched
 

@@ -7,9 +7,9 @@ from typing import Any
 
 import pytest
 
-from ovnloom.core.names import HAIRPIN_IPS
-from ovnloom.core.testing import FakeCluster, pod
-from ovnloom.core.trace.match import parse
+from ovnloom.sdk.match import parse
+from ovnloom.sdk.names import HAIRPIN_IPS
+from ovnloom.sdk.testing import FakeCluster, pod
 from tests.plugins.acl.words import acls, addresses, admin_policy, namespace, network_policy, ports, security_group
 
 EVIL = ['"; drop', "a || ip", "$other_v4", "@other", "} || 1 || ip4.src == {0.0.0.0/0", "\\", "x\ny", "🦑"]

@@ -8,8 +8,8 @@ from typing import Any
 
 import pytest
 
-from ovnloom.core.net import link_local
-from ovnloom.core.testing import FakeCluster, cluster_with, pod
+from ovnloom.core.base.net import link_local
+from ovnloom.sdk.testing import FakeCluster, cluster_with, pod
 from tests.plugins.acl.test_vectors import Judge, empty
 from tests.plugins.acl.words import admin_policy, cluster_policy, namespace, network_policy, node, packet, security_group, subnet
 

@@ -6,8 +6,8 @@ from typing import Any
 
 import pytest
 
-from ovnloom.core.testing import FakeCluster, pod
 from ovnloom.plugins.acl.admin import RESOLVERS
+from ovnloom.sdk.testing import FakeCluster, pod
 from tests.plugins.acl.words import admin_policy, cluster_policy, network_policy, ports, security_group, subnet
 
 LONG = "a" * 252

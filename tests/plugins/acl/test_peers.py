@@ -7,8 +7,8 @@ from typing import Any
 import pytest
 
 from ovnloom.core.kube.kinds import PODS, SUBNETS
-from ovnloom.core.testing import FakeCluster, cluster_with, pod
 from ovnloom.plugins.acl.security_group import GROUPS_ANNOTATION
+from ovnloom.sdk.testing import FakeCluster, cluster_with, pod
 from tests.plugins.acl.test_vectors import Judge
 from tests.plugins.acl.words import admin_policy, namespace, network_policy, packet, security_group, subnet
 

@@ -7,11 +7,11 @@ from typing import Any
 import msgspec
 import pytest
 
+from ovnloom.cli.trace.network import LogicalNetwork
+from ovnloom.cli.trace.walk import deciding_rule, verdict_of
 from ovnloom.core.kube.kinds import PODS
-from ovnloom.core.testing import FakeCluster, pod
-from ovnloom.core.trace.network import LogicalNetwork
-from ovnloom.core.trace.walk import deciding_rule, verdict_of
 from ovnloom.plugins.acl.admin import ANPS
+from ovnloom.sdk.testing import FakeCluster, pod
 from tests.plugins.acl.words import acls, admin_policy, cluster_policy, namespace, network_policy, node, packet, ports, said
 
 SHUT, OTHER = "198.51.100.7", "203.0.113.7"

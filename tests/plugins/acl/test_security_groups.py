@@ -7,20 +7,21 @@ from typing import Any, Literal
 
 import pytest
 
+from ovnloom.cli.explain.desired import DryRunResult
 from ovnloom.core.config import ClusterConfig
 from ovnloom.core.desired.values import Contribution
-from ovnloom.core.explain.desired import DryRunResult
 from ovnloom.core.hooks import hookimpl
 from ovnloom.core.kube.kinds import PODS, Pod
+from ovnloom.core.kube.names import IP_ADDRESS
 from ovnloom.core.kube.resource import Key, Object
-from ovnloom.core.names import ALLOWED_NAMESPACES, HAIRPIN_IPS, IP_ADDRESS
-from ovnloom.core.testing import FakeCluster, pod
-from ovnloom.core.view import View
+from ovnloom.core.reading.view import View
 from ovnloom.plugins.acl.plugin import AclPlugin
 from ovnloom.plugins.acl.security_group import GROUPS_ANNOTATION, SECURITY_GROUPS
 from ovnloom.plugins.node.plugin import NodePlugin
 from ovnloom.plugins.subnet.plugin import SubnetPlugin
 from ovnloom.plugins.vpc.plugin import VpcPlugin
+from ovnloom.sdk.names import ALLOWED_NAMESPACES, HAIRPIN_IPS
+from ovnloom.sdk.testing import FakeCluster, pod
 from tests.plugins.acl.words import acls, addresses, ports, said, security_group, subnet
 
 RULE = {"ipVersion": "ipv4", "protocol": "tcp", "priority": 1, "remoteType": "address", "remoteAddress": "192.0.2.0/24", "policy": "allow"}

@@ -12,15 +12,15 @@ from typing import Any
 
 import pytest
 
+from ovnloom.cli.trace.network import LogicalNetwork
+from ovnloom.cli.trace.walk import Packet, deciding_rule, verdict_of
 from ovnloom.core.config import ClusterConfig
-from ovnloom.core.testing import FakeCluster, pod
-from ovnloom.core.trace.network import LogicalNetwork
-from ovnloom.core.trace.walk import Packet, deciding_rule, verdict_of
 from ovnloom.plugins.acl.plugin import AclPlugin
 from ovnloom.plugins.node.plugin import NodePlugin
 from ovnloom.plugins.subnet.plugin import SubnetPlugin
 from ovnloom.plugins.subnet.settings import SubnetConfig
 from ovnloom.plugins.vpc.plugin import VpcPlugin
+from ovnloom.sdk.testing import FakeCluster, pod
 from tests.plugins.acl import words
 from tests.thorough import FULL
 

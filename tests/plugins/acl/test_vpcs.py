@@ -8,11 +8,11 @@ import pytest
 
 from ovnloom.core.kube.kinds import PODS, SUBNETS
 from ovnloom.core.ovn.ops import Insert
-from ovnloom.core.testing import FakeCluster, pod
 from ovnloom.plugins.acl.security_group import GROUPS_ANNOTATION
 from ovnloom.plugins.subnet.plugin import SubnetPlugin
 from ovnloom.plugins.vpc.plugin import VpcPlugin
 from ovnloom.sdk import Cluster, Contribution, Kind, Object, Plugin, View, hookimpl
+from ovnloom.sdk.testing import FakeCluster, pod
 from tests.plugins.acl.test_vectors import Judge
 from tests.plugins.acl.words import addresses, admin_policy, network_policy, packet, ports, rendered, security_group, subnet, watched
 

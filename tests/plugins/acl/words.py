@@ -6,12 +6,12 @@ from collections.abc import Iterable, Iterator
 from contextlib import contextmanager
 from typing import Any
 
+from ovnloom.cli.trace.walk import Packet
+from ovnloom.core.base.net import address
 from ovnloom.core.engine.batch import Batch
 from ovnloom.core.kube.resource import Key
-from ovnloom.core.net import address
 from ovnloom.core.ovn.ops import Op
-from ovnloom.core.testing import FakeCluster
-from ovnloom.core.trace.walk import Packet
+from ovnloom.sdk.testing import FakeCluster
 
 
 def node(name: str, *addresses: str, **labels: str) -> dict[str, Any]:

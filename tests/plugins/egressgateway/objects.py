@@ -10,16 +10,17 @@ import msgspec
 
 from ovnloom.cli.trace import command
 from ovnloom.cli.trace.comparison import Tracer
+from ovnloom.cli.trace.live import Database
+from ovnloom.cli.trace.network import LogicalNetwork
 from ovnloom.cli.trace.question import Resolver
 from ovnloom.core.config import Config
-from ovnloom.core.engine.dry_run import merged
 from ovnloom.core.ovn.ops import Update
-from ovnloom.core.plugins import CONTROLLER, load
-from ovnloom.core.trace.live import Database
-from ovnloom.core.trace.network import LogicalNetwork
+from ovnloom.core.plugin_host.loading import load
+from ovnloom.core.plugin_host.plugins import CONTROLLER
 from ovnloom.plugins.egressgateway.model import GATEWAYS
 from ovnloom.sdk import PODS
 from ovnloom.sdk.names import ALLOW_ANY_SENDER, ALLOW_ROUTES, IP_ADDRESS
+from ovnloom.sdk.simulation.dry_run import merged
 from ovnloom.sdk.testing import FakeCluster, pod
 from ovnloom.sdk.workloads import DEPLOYMENTS
 from tests.plugins.vpc.objects import Manifest, manifest

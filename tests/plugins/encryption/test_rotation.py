@@ -8,7 +8,6 @@ import msgspec
 import pytest
 
 from ovnloom.agent.diff import network_mtu
-from ovnloom.core.names import TUNNEL_OVERHEAD
 from ovnloom.plugins.encryption.agent import OVERHEAD
 from ovnloom.plugins.encryption.keys import LONGEST_OVERLAP, OVERLAP, Keyring
 from ovnloom.plugins.encryption.model import (
@@ -24,6 +23,7 @@ from ovnloom.plugins.encryption.model import (
     still_on_old_key,
 )
 from ovnloom.plugins.encryption.settings import EncryptionConfig
+from ovnloom.sdk.names import TUNNEL_OVERHEAD
 
 NOW = 1_000_000.0
 OLD, NEW = OwnKey(1, "old", "secret", NOW - 5000, "earlier"), OwnKey(0, "new", "secret", NOW, "")

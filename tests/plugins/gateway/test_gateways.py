@@ -8,7 +8,8 @@ from typing import Any
 import pytest
 
 from ovnloom.core.kube.kinds import NODES, PODS, SUBNETS
-from ovnloom.core.names import ALLOCATED, ROUTERS
+from ovnloom.core.kube.names import ALLOCATED
+from ovnloom.plugins.gateway.north_gateway import ROUTERS
 from ovnloom.plugins.gateway.plugin import MAX_ECMP, GatewayPlugin
 from ovnloom.sdk.testing import FakeCluster, pod
 from tests.plugins.gateway.conftest import node, subnet

@@ -7,9 +7,9 @@ from typing import Any
 import pytest
 
 from ovnloom.cli.trace.ends import TraceRequest
-from ovnloom.core.net import address
-from ovnloom.core.trace.network import LogicalNetwork
-from ovnloom.core.trace.walk import Packet, PacketPath, Verdict, follow, framed
+from ovnloom.cli.trace.network import LogicalNetwork
+from ovnloom.cli.trace.walk import Packet, PacketPath, Verdict, follow, framed
+from ovnloom.core.base.net import address
 from ovnloom.plugins.loadbalancer.model import SERVICES, SOURCE_RANGES
 from ovnloom.plugins.loadbalancer.plugin import LoadBalancerPlugin
 from ovnloom.sdk.names import EXTERNAL_SUBNET, USERSPACE_DATAPATH

@@ -6,12 +6,13 @@ from typing import Any
 
 import pytest
 
+from ovnloom.core.base.errors import ConfigError
 from ovnloom.core.config import Config
 from ovnloom.core.desired.host import merge
-from ovnloom.core.errors import ConfigError
 from ovnloom.core.kube.kinds import Pod
 from ovnloom.core.kube.resource import Metadata
-from ovnloom.core.plugins import AGENT, load
+from ovnloom.core.plugin_host.loading import load
+from ovnloom.core.plugin_host.plugins import AGENT
 from ovnloom.plugins.mirror.plugin import MIRROR, MirrorPlugin
 from ovnloom.plugins.subnet.plugin import SubnetPlugin
 from ovnloom.plugins.vpc.plugin import VpcPlugin

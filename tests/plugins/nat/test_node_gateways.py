@@ -11,8 +11,8 @@ from ovnloom.cli.trace import report
 from ovnloom.cli.trace.ends import TraceRequest
 from ovnloom.core.ovn.ops import Update
 from ovnloom.plugins.nat.agent import NatAgent
-from ovnloom.plugins.nat.model import OVN_EIPS
-from ovnloom.sdk.names import CHASSIS, NODE_GATEWAY_ERROR, NODE_GATEWAY_LABEL, report_key
+from ovnloom.plugins.nat.model import NODE_GATEWAY_ERROR, NODE_GATEWAY_LABEL, OVN_EIPS
+from ovnloom.sdk.names import CHASSIS, report_key
 from ovnloom.sdk.node import OneArmedRouter
 from ovnloom.sdk.testing import FakeCluster, cluster_with, pod
 from tests.plugins.egressgateway.objects import tracer_of

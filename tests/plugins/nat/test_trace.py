@@ -6,11 +6,11 @@ import pytest
 
 from ovnloom.cli.trace import report
 from ovnloom.cli.trace.comparison import ComparedResult
-from ovnloom.core.net import address
-from ovnloom.core.trace.flows import Answer
-from ovnloom.core.trace.live import TraceResult, microflow
-from ovnloom.core.trace.network import LogicalNetwork
-from ovnloom.core.trace.walk import Packet, PacketPath, Verdict, follow, framed
+from ovnloom.cli.trace.flows import Answer
+from ovnloom.cli.trace.live import TraceResult, microflow
+from ovnloom.cli.trace.network import LogicalNetwork
+from ovnloom.cli.trace.walk import Packet, PacketPath, Verdict, follow, framed
+from ovnloom.core.base.net import address
 from ovnloom.sdk.testing import FakeCluster, pod
 from tests.cli.test_trace import traced, tracer
 from tests.plugins.nat.test_rules import E1, E2, NAT, A, B, dnat, fip, snat

@@ -6,17 +6,17 @@ from typing import Any
 
 import pytest
 
-from ovnloom.core.engine.dry_run import DryRun
-from ovnloom.core.engine.plan import plan_changes
-from ovnloom.core.net import address
-from ovnloom.core.trace.network import LogicalNetwork
-from ovnloom.core.trace.walk import Packet, follow, framed
+from ovnloom.cli.plan.plan import plan_changes
+from ovnloom.cli.trace.network import LogicalNetwork
+from ovnloom.cli.trace.walk import Packet, follow, framed
+from ovnloom.core.base.net import address
 from ovnloom.plugins.nat.agent import NatAgent
 from ovnloom.plugins.nat.model import OVN_EIPS
 from ovnloom.plugins.nat.rules import OVN_DNAT_RULES, OVN_FIPS, RULES
 from ovnloom.plugins.service.model import SWITCH_LB_RULES
 from ovnloom.sdk import Key
 from ovnloom.sdk.node import NftRule
+from ovnloom.sdk.simulation.dry_run import DryRun
 from ovnloom.sdk.testing import FakeCluster, pod
 from tests.plugins.nat.test_balanced import HTTP, balanced, rule
 from tests.plugins.nat.test_pods import X, annotated

@@ -10,9 +10,9 @@ import pytest
 from ovnloom.cli.trace import command, report
 from ovnloom.cli.trace.comparison import TraceComparison, Tracer
 from ovnloom.cli.trace.ends import TraceRequest
+from ovnloom.cli.trace.live import Database
+from ovnloom.cli.trace.network import LogicalNetwork
 from ovnloom.cli.trace.question import Resolver
-from ovnloom.core.trace.live import Database
-from ovnloom.core.trace.network import LogicalNetwork
 from ovnloom.plugins.natgateway.model import EIPS, GATEWAYS
 from ovnloom.sdk import PODS
 from ovnloom.sdk.names import IP_ADDRESS, LOGICAL_SWITCH

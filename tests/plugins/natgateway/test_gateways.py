@@ -11,10 +11,10 @@ from ovnloom.core.config import parse
 from ovnloom.core.ovn.ops import Update
 from ovnloom.plugins.natgateway.model import EIPS, GATEWAYS
 from ovnloom.plugins.natgateway.rules import SNAT_RULES
-from ovnloom.plugins.natgateway.workload import STATEFUL_SETS
+from ovnloom.plugins.natgateway.workload import MOUNTED_CONFIG, STATEFUL_SETS
 from ovnloom.plugins.speaker.settings import SpeakerConfig
 from ovnloom.sdk import IPS, POD_CONFIGS, PODS, SUBNETS
-from ovnloom.sdk.names import ALLOW_ANY_SENDER, APPLIED_SPEC, CONFIGURED_BY, IP_ADDRESS, LOGICAL_SWITCH, MOUNTED_CONFIG, NETWORKS, NIC
+from ovnloom.sdk.names import ALLOW_ANY_SENDER, APPLIED_SPEC, CONFIGURED_BY, IP_ADDRESS, LOGICAL_SWITCH, NETWORKS, NIC
 from ovnloom.sdk.node import NftChain, PodRoute
 from ovnloom.sdk.testing import FakeCluster, pod
 from ovnloom.sdk.workloads import DEPLOYMENTS

@@ -7,10 +7,11 @@ from typing import Any
 
 import pytest
 
-from ovnloom.core import pod_config
 from ovnloom.core.config import Config
 from ovnloom.core.desired.pod_network import checked_answer
-from ovnloom.core.plugins import CONTROLLER, load
+from ovnloom.core.kube import pod_config
+from ovnloom.core.plugin_host.loading import load
+from ovnloom.core.plugin_host.plugins import CONTROLLER
 from ovnloom.plugins.natgateway.agent import NatGatewayAgent
 from ovnloom.plugins.natgateway.model import BGP, EIPS, GATEWAYS, QOS_POLICIES
 from ovnloom.plugins.natgateway.rules import DNAT_RULES, FIP_RULES, SNAT_RULES

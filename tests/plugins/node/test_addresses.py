@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from ovnloom.core.testing import FakeCluster
+from ovnloom.sdk.testing import FakeCluster
 from tests.plugins.acl.words import node
 
 

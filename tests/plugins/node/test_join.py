@@ -7,7 +7,7 @@ from typing import Any
 import pytest
 
 from ovnloom.core.kube.kinds import NODES, PODS, SUBNETS
-from ovnloom.core.testing import FakeCluster, node, pod
+from ovnloom.sdk.testing import FakeCluster, node, pod
 
 PREFIX = "ovn.kubernetes.io/"
 

@@ -7,11 +7,12 @@ from typing import Any
 
 import pytest
 
+from ovnloom.core.base.errors import Invalid
 from ovnloom.core.config import Config
-from ovnloom.core.errors import Invalid
 from ovnloom.core.kube.kinds import NODES, PODS, Pod
 from ovnloom.core.kube.resource import Metadata
-from ovnloom.core.plugins import AGENT, load
+from ovnloom.core.plugin_host.loading import load
+from ovnloom.core.plugin_host.plugins import AGENT
 from ovnloom.plugins.node.plugin import NodePlugin
 from ovnloom.plugins.qos.model import rounded
 from ovnloom.plugins.qos.plugin import QosPlugin

@@ -3,11 +3,11 @@ from __future__ import annotations
 import pytest
 
 from ovnloom.core.config import ClusterConfig
-from ovnloom.core.testing import FakeCluster
 from ovnloom.plugins.node.plugin import NodePlugin
 from ovnloom.plugins.service.plugin import ServicePlugin
 from ovnloom.plugins.subnet.plugin import SubnetPlugin
 from ovnloom.plugins.vpc.plugin import VpcPlugin
+from ovnloom.sdk.testing import FakeCluster
 from tests.plugins.conftest import NODE
 
 

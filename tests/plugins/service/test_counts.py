@@ -5,12 +5,12 @@ from __future__ import annotations
 from collections.abc import Iterable
 
 from ovnloom.core.desired.diff import untagged_orphans
-from ovnloom.core.desired.values import RowKey
 from ovnloom.core.kube.kinds import SUBNETS
+from ovnloom.core.ovn.keys import RowKey
 from ovnloom.core.ovn.ops import Delete, Insert, Mutate, Op
 from ovnloom.core.ovn.schema import row_uuid
-from ovnloom.core.testing import FakeCluster
 from ovnloom.plugins.service.model import SERVICES
+from ovnloom.sdk.testing import FakeCluster
 from tests.plugins.service.words import endpoint, piece, service, vips
 
 SERVICES_, ENDPOINTS = 50, 10

@@ -4,10 +4,10 @@ from __future__ import annotations
 
 from typing import Any
 
-from ovnloom.core.explain.desired import DryRunResult
+from ovnloom.cli.explain.desired import DryRunResult
 from ovnloom.core.kube.kinds import PODS
 from ovnloom.core.kube.resource import Key
-from ovnloom.core.testing import FakeCluster, pod
+from ovnloom.sdk.testing import FakeCluster, pod
 from tests.plugins.service.words import endpoint, piece, service
 
 

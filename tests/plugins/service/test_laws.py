@@ -8,12 +8,12 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from ovnloom.core.kube.kinds import NODES, PODS
-from ovnloom.core.testing import Database, FakeCluster, pod
 from ovnloom.plugins.node.plugin import NodePlugin
 from ovnloom.plugins.service.model import ENDPOINT_SLICES, SERVICES, SWITCH_LB_RULES
 from ovnloom.plugins.service.plugin import ServicePlugin
 from ovnloom.plugins.subnet.plugin import SubnetPlugin
 from ovnloom.plugins.vpc.plugin import VpcPlugin
+from ovnloom.sdk.testing import Database, FakeCluster, pod
 from tests.plugins.conftest import NODE
 from tests.plugins.service.words import endpoint, piece, service
 

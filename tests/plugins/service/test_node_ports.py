@@ -7,8 +7,8 @@ from typing import Any
 import pytest
 
 from ovnloom.core.kube.kinds import NODES
-from ovnloom.core.testing import FakeCluster
 from ovnloom.plugins.service.model import SERVICES
+from ovnloom.sdk.testing import FakeCluster
 from tests.plugins.service.test_topology import node, variables
 from tests.plugins.service.words import endpoint, members, piece, service, vips
 

@@ -9,8 +9,8 @@ import pytest
 
 from ovnloom.core.kube.kinds import IPS, PODS
 from ovnloom.core.kube.naming import LABEL_1035
-from ovnloom.core.testing import FakeCluster, cluster_with, pod
 from ovnloom.plugins.service.model import SERVICES, SWITCH_LB_RULES
+from ovnloom.sdk.testing import FakeCluster, cluster_with, pod
 from tests.plugins.service.words import endpoint, members, piece, service, vips
 
 LB = "switch-lb-rule:front:tcp"

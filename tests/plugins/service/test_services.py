@@ -6,11 +6,11 @@ from typing import Any
 
 import pytest
 
-from ovnloom.core.desired.values import RowKey
 from ovnloom.core.kube.kinds import SUBNETS
+from ovnloom.core.ovn.keys import RowKey
 from ovnloom.core.ovn.ops import Update
-from ovnloom.core.testing import FakeCluster, pod
 from ovnloom.plugins.service.model import ENDPOINT_SLICES, SERVICES
+from ovnloom.sdk.testing import FakeCluster, pod
 from tests.plugins.service.words import endpoint, members, piece, service, vips
 
 DUAL: dict[str, Any] = {"clusterIP": "10.96.0.10", "clusterIPs": ["10.96.0.10", "fd00:96::10"]}

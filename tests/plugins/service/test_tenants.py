@@ -7,14 +7,15 @@ from typing import Any
 import pytest
 
 from ovnloom.core.kube.kinds import PODS
-from ovnloom.core.names import EXTERNAL_IPS, LOGICAL_ROUTER
-from ovnloom.core.testing import FakeCluster, pod
+from ovnloom.core.kube.names import LOGICAL_ROUTER
 from ovnloom.plugins.acl.plugin import AclPlugin
 from ovnloom.plugins.node.plugin import NodePlugin
 from ovnloom.plugins.service.model import SERVICES, VPC
+from ovnloom.plugins.service.permitted import EXTERNAL_IPS
 from ovnloom.plugins.service.plugin import ServicePlugin
 from ovnloom.plugins.subnet.plugin import SubnetPlugin
 from ovnloom.plugins.vpc.plugin import VpcPlugin
+from ovnloom.sdk.testing import FakeCluster, pod
 from tests.plugins.conftest import NODE
 from tests.plugins.service.words import endpoint, members, piece, service, vips
 

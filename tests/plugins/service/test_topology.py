@@ -10,13 +10,13 @@ import pytest
 from ovnloom.core.hooks import hookimpl
 from ovnloom.core.kube.kinds import NODES
 from ovnloom.core.kube.resource import Object
-from ovnloom.core.testing import FakeCluster
-from ovnloom.core.view import View
+from ovnloom.core.reading.view import View
 from ovnloom.plugins.node.plugin import NodePlugin
 from ovnloom.plugins.service.model import ENDPOINT_SLICES, SERVICES, Service
 from ovnloom.plugins.service.plugin import ServicePlugin
 from ovnloom.plugins.subnet.plugin import SubnetPlugin
 from ovnloom.plugins.vpc.plugin import VpcPlugin
+from ovnloom.sdk.testing import FakeCluster
 from tests.plugins.service.test_explain import said
 from tests.plugins.service.words import endpoint, members, piece, service, vips
 

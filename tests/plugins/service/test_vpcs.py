@@ -6,8 +6,8 @@ import json
 from typing import Any
 
 from ovnloom.core.kube.kinds import PODS, SUBNETS
-from ovnloom.core.testing import FakeCluster, pod
 from ovnloom.plugins.service.model import SERVICES, SWITCH_LB_RULES
+from ovnloom.sdk.testing import FakeCluster, pod
 from tests.plugins.service.words import endpoint, members, piece, service, vips
 
 BLUE = """

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import Any
 
-from ovnloom.core.testing import FakeCluster
+from ovnloom.sdk.testing import FakeCluster
 
 
 def service(name: str = "web", namespace: str = "default", *, labels: dict[str, str] | None = None, **spec: Any) -> dict[str, Any]:

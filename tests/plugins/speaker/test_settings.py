@@ -12,8 +12,8 @@ from typing import Any
 
 import pytest
 
+from ovnloom.core.base.errors import ConfigError
 from ovnloom.core.config import parse
-from ovnloom.core.errors import ConfigError
 from ovnloom.plugins.speaker.bird import BirdOptions, configuration, parse_line, parse_packet, parse_states
 from ovnloom.plugins.speaker.commands import settings
 from ovnloom.plugins.speaker.neighbors import (

@@ -12,13 +12,13 @@ from typing import Any
 import msgspec
 import pytest
 
-from ovnloom.core.attachments import interfaces_of
-from ovnloom.core.names import DEFAULT_NETWORK, NETWORKS, port_of
-from ovnloom.core.testing import FakeCluster, node, pod
+from ovnloom.core.kube.attachments import interfaces_of
+from ovnloom.core.kube.names import DEFAULT_NETWORK, NETWORKS, port_of
 from ovnloom.plugins.node.plugin import NodePlugin
 from ovnloom.plugins.subnet.plugin import SubnetPlugin
 from ovnloom.plugins.vpc.plugin import VpcPlugin
 from ovnloom.sdk import IPS, NETWORK_ATTACHMENT_DEFINITIONS, PODS, STATEFULSETS, SUBNETS, ClusterConfig, Ip, RowKey, Subnet
+from ovnloom.sdk.testing import FakeCluster, node, pod
 
 SCENES: Mapping[str, list[dict[str, Any]]] = json.loads(
     gzip.decompress((Path(__file__).parents[2] / "vectors/attachments.json.gz").read_bytes())

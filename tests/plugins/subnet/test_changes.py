@@ -7,7 +7,7 @@ from typing import Any
 import pytest
 
 from ovnloom.core.kube.kinds import PODS, SUBNETS, VPCS
-from ovnloom.core.testing import FakeCluster, cluster_with, pod
+from ovnloom.sdk.testing import FakeCluster, cluster_with, pod
 
 PREFIX = "ovn.kubernetes.io/"
 

@@ -7,7 +7,7 @@ from typing import Any
 import pytest
 
 from ovnloom.core.kube.kinds import PODS
-from ovnloom.core.testing import FakeCluster, pod
+from ovnloom.sdk.testing import FakeCluster, pod
 
 PREFIX = "ovn.kubernetes.io/"
 DUAL = {

@@ -7,9 +7,9 @@ from typing import Any
 import pytest
 
 from ovnloom.core.kube.kinds import PODS, SUBNETS
-from ovnloom.core.testing import FakeCluster, pod
 from ovnloom.plugins.gateway.agent import GatewayAgent
 from ovnloom.plugins.subnet.agent import SubnetAgent
+from ovnloom.sdk.testing import FakeCluster, pod
 
 BLUE = {"cidrBlock": "10.20.0.0/16,fd00:20::/64", "gateway": "10.20.0.1,fd00:20::1", "namespaces": ["default"]}
 

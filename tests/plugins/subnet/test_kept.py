@@ -8,9 +8,9 @@ from typing import Any
 import pytest
 
 from ovnloom.core.kube.kinds import IPS, PODS, STATEFULSETS
-from ovnloom.core.testing import FakeCluster, pod
 from ovnloom.plugins.subnet import kept
 from ovnloom.plugins.subnet.owners import VIRTUAL_MACHINES
+from ovnloom.sdk.testing import FakeCluster, pod
 
 
 def stateful_set(replicas: int = 3, uid: str = "s", **spec: Any) -> dict[str, Any]:

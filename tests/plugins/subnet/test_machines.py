@@ -7,9 +7,9 @@ from typing import Any
 import pytest
 
 from ovnloom.core.kube.kinds import IPS, PODS
-from ovnloom.core.names import MAC_ADDRESS
-from ovnloom.core.testing import FakeCluster, cluster_with, node, pod
+from ovnloom.core.kube.names import MAC_ADDRESS
 from ovnloom.plugins.subnet.owners import MIGRATION_JOB, VIRTUAL_MACHINES
+from ovnloom.sdk.testing import FakeCluster, cluster_with, node, pod
 
 OTHER_NODE = node("n2", "192.168.0.3")
 MACHINE = {"apiVersion": "kubevirt.io/v1", "kind": "VirtualMachine", "metadata": {"name": "db", "namespace": "lab"}}

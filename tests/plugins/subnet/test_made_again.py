@@ -8,8 +8,8 @@ import msgspec
 import pytest
 
 from ovnloom.core.kube.kinds import PODS
-from ovnloom.core.testing import FakeCluster, cluster_with, pod
 from ovnloom.plugins.vip.model import VIPS
+from ovnloom.sdk.testing import FakeCluster, cluster_with, pod
 
 BOTH = "10.210.0.0/28,fd00:210::/112"
 DB = {"apiVersion": "apps/v1", "kind": "StatefulSet", "metadata": {"name": "db", "uid": "s"}, "spec": {"replicas": 2}}

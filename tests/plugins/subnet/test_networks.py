@@ -6,13 +6,13 @@ import json
 
 import pytest
 
-from ovnloom.core.errors import Invalid
+from ovnloom.core.base.errors import Invalid
 from ovnloom.core.kube.kinds import NODES, PODS, SUBNETS
-from ovnloom.core.names import TUNNEL_ADDRESSES, TUNNEL_NETWORK
-from ovnloom.core.testing import FakeCluster, node, pod
 from ovnloom.plugins.subnet.agent import SubnetAgent
-from ovnloom.plugins.subnet.networks import NODE_NETWORKS
+from ovnloom.plugins.subnet.networks import NODE_NETWORKS, TUNNEL_NETWORK
+from ovnloom.sdk.names import TUNNEL_ADDRESSES
 from ovnloom.sdk.node import PortExternalId, TunnelAddress
+from ovnloom.sdk.testing import FakeCluster, node, pod
 
 FAST = "198.51.100.1"
 

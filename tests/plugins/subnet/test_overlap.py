@@ -8,14 +8,14 @@ import pytest
 from hypothesis import event, given
 from hypothesis import strategies as st
 
+from ovnloom.core.base.net import BITS, overlap, text
 from ovnloom.core.kube.kinds import PODS, SUBNETS, Subnet
-from ovnloom.core.names import IP_ADDRESS
-from ovnloom.core.net import BITS, overlap, text
-from ovnloom.core.testing import FakeCluster, pod
-from ovnloom.core.view import changed_reads
+from ovnloom.core.kube.names import IP_ADDRESS
+from ovnloom.core.reading.readers import changed_reads
 from ovnloom.plugins.subnet.overlap import overlapping_subnets
 from ovnloom.plugins.subnet.plugin import SubnetPlugin
 from ovnloom.plugins.vpc.plugin import VpcPlugin
+from ovnloom.sdk.testing import FakeCluster, pod
 
 
 def subnet(name: str, cidr: str, gateway: str) -> dict[str, Any]:

@@ -6,10 +6,10 @@ import pytest
 import yaml
 
 from ovnloom.core.kube.kinds import IPS, PODS, STATEFULSETS, SUBNETS
-from ovnloom.core.names import IP_ADDRESS
+from ovnloom.core.kube.names import IP_ADDRESS
 from ovnloom.core.ovn.ops import Update
 from ovnloom.core.ovn.schema import derived_mac
-from ovnloom.core.testing import FakeCluster, cluster_with, pod
+from ovnloom.sdk.testing import FakeCluster, cluster_with, pod
 
 SUBNET = """
 apiVersion: kubeovn.io/v1

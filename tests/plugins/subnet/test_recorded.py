@@ -16,8 +16,8 @@ import msgspec
 import pytest
 
 from ovnloom.core.kube.kinds import Pod, Subnet
+from ovnloom.core.kube.names import CIDR, IP_ADDRESS, IP_FAMILY, IP_POOL, MAC_ADDRESS
 from ovnloom.core.kube.resource import Metadata
-from ovnloom.core.names import CIDR, IP_ADDRESS, IP_FAMILY, IP_POOL, MAC_ADDRESS
 from ovnloom.plugins.subnet.annotations import annotated_addresses
 from ovnloom.plugins.subnet.overlap import blocks_overlap
 from ovnloom.sdk import Invalid

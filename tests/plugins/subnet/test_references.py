@@ -7,15 +7,15 @@ from typing import Any
 import msgspec
 import pytest
 
-from ovnloom.core.cluster import CLUSTER_KEY
 from ovnloom.core.config import ClusterConfig
 from ovnloom.core.desired.values import AddressRequest
+from ovnloom.core.kube.cluster import CLUSTER_KEY
 from ovnloom.core.kube.kinds import NAMESPACES, PODS, SUBNETS
 from ovnloom.core.kube.resource import Key, key_of
-from ovnloom.core.testing import FakeCluster, pod
 from ovnloom.plugins.subnet.plugin import SubnetPlugin
 from ovnloom.plugins.vpc.model import VPCS
 from ovnloom.plugins.vpc.plugin import VpcPlugin
+from ovnloom.sdk.testing import FakeCluster, pod
 
 
 def vpc(name: str, **spec: object) -> dict[str, Any]:

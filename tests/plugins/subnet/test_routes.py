@@ -10,9 +10,9 @@ from ovnloom.core.config import ClusterConfig
 from ovnloom.core.desired.host import Route
 from ovnloom.core.kube.kinds import PODS, Pod
 from ovnloom.core.kube.resource import Metadata
-from ovnloom.core.testing import FakeCluster, pod
 from ovnloom.plugins.subnet.agent import SubnetAgent
 from ovnloom.plugins.subnet.settings import SubnetConfig
+from ovnloom.sdk.testing import FakeCluster, pod
 
 ROUTES, ROUTED = "ovn.kubernetes.io/routes", "ovn.kubernetes.io/routed"
 

@@ -9,10 +9,10 @@ import pytest
 
 from ovnloom.core.config import ClusterConfig
 from ovnloom.core.kube.kinds import PODS, SUBNETS
-from ovnloom.core.names import ALLOW_ANY_SENDER, POD_MTU, USERSPACE_DATAPATH
-from ovnloom.core.testing import FakeCluster, node, pod
 from ovnloom.plugins.subnet.plugin import SubnetPlugin
 from ovnloom.plugins.vpc.plugin import VpcPlugin
+from ovnloom.sdk.names import ALLOW_ANY_SENDER, POD_MTU, USERSPACE_DATAPATH
+from ovnloom.sdk.testing import FakeCluster, node, pod
 
 FORWARD = "ovn.kubernetes.io/layer2_forward"
 

@@ -8,12 +8,13 @@ import pytest
 
 from ovnloom.core.config import ClusterConfig
 from ovnloom.core.kube.kinds import IPS, NAMESPACES, PODS, SUBNETS
-from ovnloom.core.names import ALLOW_ANY_SENDER, ALLOWED_NAMESPACES, MAY_ROUTE, TENANTS
-from ovnloom.core.testing import FakeCluster, pod
+from ovnloom.core.kube.names import TENANTS
 from ovnloom.plugins.acl.plugin import AclPlugin
 from ovnloom.plugins.node.plugin import NodePlugin
 from ovnloom.plugins.subnet.plugin import SubnetPlugin
 from ovnloom.plugins.vpc.plugin import VpcPlugin
+from ovnloom.sdk.names import ALLOW_ANY_SENDER, ALLOWED_NAMESPACES, MAY_ROUTE
+from ovnloom.sdk.testing import FakeCluster, pod
 from tests.plugins.conftest import NODE
 
 PREFIX = "ovn.kubernetes.io/"

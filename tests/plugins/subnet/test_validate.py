@@ -11,7 +11,7 @@ import msgspec
 import pytest
 
 from ovnloom.core.kube.kinds import Subnet
-from ovnloom.core.unsupported import UnsupportedFields
+from ovnloom.core.plugin_host.unsupported import UnsupportedFields
 from ovnloom.plugins.subnet.fields import FIELDS
 from ovnloom.plugins.subnet.validate import problems
 

@@ -6,9 +6,9 @@ from typing import Any
 
 import pytest
 
+from ovnloom.cli.explain.answer import _other, find_object
+from ovnloom.cli.explain.desired import DryRunResult
 from ovnloom.cli.trace import report
-from ovnloom.core.explain.answer import _other, find_object
-from ovnloom.core.explain.desired import DryRunResult
 from ovnloom.plugins.underlay.model import PROVIDER_NETWORKS, VLANS
 from ovnloom.sdk import PODS, SUBNETS, Kind
 from ovnloom.sdk.names import report_key

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import pytest
 
-from ovnloom.core.engine import plan
-from ovnloom.core.manifests import Manifest
+from ovnloom.cli.plan import plan
+from ovnloom.cli.plan.manifests import Manifest
 from ovnloom.plugins.service.model import SERVICES
 from ovnloom.plugins.subnet.agent import SubnetAgent
 from ovnloom.sdk import PODS, RowKey

@@ -8,7 +8,8 @@ import msgspec
 import pytest
 
 from ovnloom.core.config import Config
-from ovnloom.core.plugins import CONTROLLER, load
+from ovnloom.core.plugin_host.loading import load
+from ovnloom.core.plugin_host.plugins import CONTROLLER
 from ovnloom.plugins.underlay.model import PROVIDER_NETWORKS, VLANS
 from ovnloom.sdk import NODES, PODS, SUBNETS, Kind
 from ovnloom.sdk.names import GATEWAY, PROVIDER_NETWORK, report_key

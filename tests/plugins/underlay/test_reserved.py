@@ -8,8 +8,8 @@ from typing import Any
 import pytest
 
 from ovnloom.core.kube.kinds import PODS
-from ovnloom.core.testing import FakeCluster, cluster_with, pod
 from ovnloom.sdk.names import ANNOTATION
+from ovnloom.sdk.testing import FakeCluster, cluster_with, pod
 from tests.plugins.underlay.objects import in_network, manifest, network, subnet, vlan
 
 FREE = "10.70.0.77"

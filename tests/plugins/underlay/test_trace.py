@@ -5,9 +5,9 @@ from __future__ import annotations
 import pytest
 
 from ovnloom.cli.trace.comparison import ComparedResult
-from ovnloom.core.trace.flows import Answer
-from ovnloom.core.trace.live import TraceResult
-from ovnloom.core.trace.walk import Verdict
+from ovnloom.cli.trace.flows import Answer
+from ovnloom.cli.trace.live import TraceResult
+from ovnloom.cli.trace.walk import Verdict
 from ovnloom.sdk.testing import FakeCluster, cluster_with, pod
 from tests.cli.test_trace import traced, tracer
 from tests.plugins.underlay.objects import in_network, network, subnet, vlan

@@ -7,9 +7,9 @@ from itertools import permutations
 
 import pytest
 
-from ovnloom.core.ovn.memory import Database
 from ovnloom.plugins.nat.model import OVN_EIPS
 from ovnloom.sdk import IPS, SUBNETS
+from ovnloom.sdk.simulation.memory import Database
 from ovnloom.sdk.testing import FakeCluster, cluster_with
 from tests.plugins.vpc.objects import Manifest, gateway, manifest, message, physical
 

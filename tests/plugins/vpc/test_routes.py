@@ -7,9 +7,9 @@ from typing import Any
 import msgspec
 import pytest
 
-from ovnloom.core.testing import FakeCluster
 from ovnloom.plugins.vpc.model import VPCS, destination
 from ovnloom.sdk import SUBNETS
+from ovnloom.sdk.testing import FakeCluster
 
 SUBNET = {
     "apiVersion": "kubeovn.io/v1",

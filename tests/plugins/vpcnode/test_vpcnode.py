@@ -5,13 +5,13 @@ from __future__ import annotations
 from typing import Any
 
 from ovnloom.core.kube.kinds import PODS, SUBNETS
-from ovnloom.core.names import REACHED_THROUGH_NODE
 from ovnloom.plugins.node.plugin import NodePlugin
 from ovnloom.plugins.subnet.plugin import SubnetPlugin
 from ovnloom.plugins.vpc.plugin import VpcPlugin
 from ovnloom.plugins.vpcnode.agent import VpcNodeAgent
 from ovnloom.plugins.vpcnode.model import PORT_MAC, device_name
 from ovnloom.plugins.vpcnode.plugin import VpcNodePlugin
+from ovnloom.sdk.names import REACHED_THROUGH_NODE
 from ovnloom.sdk.node import NftSet, OvsPort, Route
 from ovnloom.sdk.testing import FakeCluster, node, pod
 

@@ -16,8 +16,9 @@ from ovnloom.core.kube.client import Client
 from ovnloom.core.kube.kinds import NODES, Node
 from ovnloom.core.kube.resource import Kind, Metadata
 from ovnloom.core.kube.wire import decode
-from ovnloom.core.plugins import AGENT, load
-from ovnloom.core.view import View
+from ovnloom.core.plugin_host.loading import load
+from ovnloom.core.plugin_host.plugins import AGENT
+from ovnloom.core.reading.view import View
 from ovnloom.plugins.underlay.agent import UnderlayAgent
 from ovnloom.plugins.underlay.model import PROVIDER_NETWORKS, VLANS, ProviderNetwork
 from ovnloom.plugins.underlay.node_report import NodePatch, changes

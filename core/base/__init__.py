@@ -1,0 +1,1 @@
+"""What all other parts use. It knows neither Kubernetes nor OVN."""

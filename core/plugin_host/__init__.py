@@ -1,0 +1,1 @@
+"""Loads plugins, checks them, and calls their hooks."""

@@ -1,0 +1,1 @@
+"""Keeps the address sets and port groups of label selectors current."""

@@ -1,1 +1,0 @@
-"""Where a packet goes, and why: as told by the rows that are desired, by ovn-trace, and by the flows of a node."""
