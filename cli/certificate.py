@@ -11,14 +11,16 @@ from pathlib import Path
 import msgspec
 import structlog
 
+from ovnloom.cli import certificates
+from ovnloom.cli.certificate_times import validity
+from ovnloom.cli.certificates import AUTHORITY, PAIR, REQUESTS, SigningRequest
 from ovnloom.core.base.errors import ConfigError
 from ovnloom.core.kube.cache import Cache
 from ovnloom.core.kube.client import ApiError, Client
 from ovnloom.core.kube.names import SIGNER
 from ovnloom.core.kube.reflector import Reflector
 from ovnloom.core.kube.resource import Key, Kind, Object
-from ovnloom.core.process import certificates
-from ovnloom.core.process.certificates import AUTHORITY, PAIR, REQUESTS, SigningRequest
+from ovnloom.sdk import pki
 
 log = structlog.get_logger()
 
@@ -44,7 +46,7 @@ async def keep(folder: Path, chassis: str, kubeconfig: str = "", *, renew: bool 
 
 def _not_yet_valid(folder: Path) -> bool:
     """Whether what is in *folder* is valid only in the future. OVN's own message does not say that a clock is wrong."""
-    starts = {name: valid.start - time.time() for name in (PAIR, AUTHORITY) if (valid := certificates.validity(folder / name))}
+    starts = {name: valid.start - time.time() for name in (PAIR, AUTHORITY) if (valid := validity(folder / name))}
     ahead = {name: round(seconds) for name, seconds in starts.items() if seconds > 0}
     for name, seconds in ahead.items():
         log.warning("certificate.not_yet_valid", file=str(folder / name), valid_in=seconds, reason=WRONG_CLOCK)
@@ -52,9 +54,9 @@ def _not_yet_valid(folder: Path) -> bool:
 
 
 async def _replace(folder: Path, chassis: str, kubeconfig: str) -> None:
-    key = certificates.new_key()
+    key = pki.new_key()
     async with Client.load(kubeconfig) as client:
-        chain = await _signed(client, certificates.new_request(key, chassis))
+        chain = await _signed(client, pki.new_request(key, chassis))
     certificate, end, authority = chain.partition(b"-----END CERTIFICATE-----\n")
     _write(folder / AUTHORITY, authority)
     _write(folder / PAIR, key + certificate + end)

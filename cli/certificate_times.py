@@ -2,14 +2,15 @@
 
 from __future__ import annotations
 
+import ssl
+import subprocess
 from collections.abc import Iterator, Mapping
 from pathlib import Path
+from typing import NamedTuple
 
 from prometheus_client import REGISTRY, CollectorRegistry
 from prometheus_client.core import GaugeMetricFamily
 from prometheus_client.registry import Collector
-
-from ovnloom.core.process.certificates import Validity, validity
 
 
 def observe(files: Mapping[str, str], registry: CollectorRegistry = REGISTRY) -> None:
@@ -45,3 +46,20 @@ class _Times(Collector):
         if name not in self._known or self._known[name][0] != state:
             self._known[name] = state, validity(file)
         return self._known[name][1]
+
+
+class Validity(NamedTuple):
+    """Seconds of the epoch."""
+
+    start: float
+    end: float
+
+
+def validity(file: Path) -> Validity | None:
+    """Of the first certificate in *file*; ``None`` if none can be read. ``cryptography`` would stay in the memory of each agent."""
+    try:
+        lines = subprocess.run(["openssl", "x509", "-in", file, "-noout", "-dates"], capture_output=True, text=True).stdout.splitlines()
+        start, end = (ssl.cert_time_to_seconds(line.partition("=")[2]) for line in lines)
+    except ValueError:
+        return None
+    return Validity(start, end)

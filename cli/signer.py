@@ -16,14 +16,14 @@ from pathlib import Path
 import msgspec
 import structlog
 
+from ovnloom.cli import certificates
+from ovnloom.cli.certificates import REQUESTS, SigningRequest
 from ovnloom.core.base.errors import ConfigError
 from ovnloom.core.kube.cache import Cache
 from ovnloom.core.kube.client import MERGE_PATCH, ApiError, Client
 from ovnloom.core.kube.reflector import Reflector
 from ovnloom.core.kube.resource import Key, Kind, Object
 from ovnloom.core.ovn.remote import transact
-from ovnloom.core.process import certificates
-from ovnloom.core.process.certificates import REQUESTS, SigningRequest
 
 log = structlog.get_logger()
 

@@ -118,6 +118,7 @@ MODULES = {
     "Clusters whose users distrust each other: `ovnloom.sdk.tenants`": "tenants",
     "OVN's databases in a worker: `ovnloom.sdk.ovn`": "ovn",
     "The API server in a program of your own: `ovnloom.sdk.kubernetes`": "kubernetes",
+    "Keys and certificates: `ovnloom.sdk.pki`": "pki",
     "Commands: `ovnloom.sdk.commands`": "commands",
     "Health and metrics of a program of your own: `ovnloom.sdk.programs`": "programs",
 }

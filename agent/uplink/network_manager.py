@@ -64,7 +64,7 @@ def activate(profile: str, path: str) -> None:
 def dhcp_options(path: str) -> dict[str, str]:
     """Those of the device's IPv4 lease; empty if NetworkManager has none."""
     lease = _get(path, "Device", "Dhcp4Config")
-    return {} if lease == "/" else dict(_get(lease, "DHCP4Config", "Options"))
+    return {} if lease == "/" else {name: value for name, (_, value) in _get(lease, "DHCP4Config", "Options").items()}
 
 
 def keep_name_servers(path: str, index: int) -> None:
@@ -83,7 +83,7 @@ def keep_name_servers(path: str, index: int) -> None:
         "ipv6": ipv6 | _manual("fe80::1", 128) if ipv6 else {"method": ("s", "ignore")},
     }
     forget_name_servers(index)
-    dbus.call(*_SETTINGS, "AddConnection2", "a{sa{sv}}ua{sv}", [(key, part.items()) for key, part in settings.items()], _IN_MEMORY, [])
+    dbus.call(*_SETTINGS, "AddConnection2", "a{sa{sv}}ua{sv}", settings, _IN_MEMORY, {})
     if not dbus.wait_until(SERVICE, lambda: bool(dummy := device(name)) and state(dummy) == ACTIVATED, dbus.TIMEOUT):
         raise OSError(f"NetworkManager has not activated the dummy device {name}")
 
@@ -108,7 +108,7 @@ def _profile(unique: str) -> str:
 
 
 def _manual(address: str, prefix: int) -> dict[str, Any]:
-    return {"method": ("s", "manual"), "address-data": ("aa{sv}", [[("address", ("s", address)), ("prefix", ("u", prefix))]])}
+    return {"method": ("s", "manual"), "address-data": ("aa{sv}", [{"address": ("s", address), "prefix": ("u", prefix)}])}
 
 
 def _name_servers(path: str, version: int) -> dict[str, Any]:
@@ -117,7 +117,7 @@ def _name_servers(path: str, version: int) -> dict[str, Any]:
     if config == "/":
         return {}
     if version == 4:
-        addresses = [ipaddress.ip_address(text) for one in _get(config, interface, "NameserverData") if (text := dict(one).get("address"))]
+        addresses = [ipaddress.ip_address(one["address"][1]) for one in _get(config, interface, "NameserverData") if "address" in one]
         servers: tuple[str, list[Any]] = ("au", [number(address.packed) for address in addresses])
     else:
         servers = ("aay", _get(config, interface, "Nameservers"))

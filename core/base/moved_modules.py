@@ -53,6 +53,7 @@ MOVED = {
     "plugins": "core.plugin_host.plugins core.plugin_host.loading",
     "pod_config": "core.kube.pod_config sdk.pod_configs",
     "process.certificate_times": "cli.certificate_times",
+    "process.certificates": "cli.certificates sdk.pki",
     "process.exposition": "sdk.exposition",
     "process.program": "sdk.program",
     "rehearsal": "sdk.simulation.dry_run",

@@ -1,4 +1,4 @@
-"""Runs ``wg``, ``ip``, ``nft``, ``openssl`` and the tools of Open vSwitch, and writes files. Blocking."""
+"""Runs ``wg``, ``ip``, ``nft`` and the tools of Open vSwitch, and writes files. Blocking."""
 
 from __future__ import annotations
 

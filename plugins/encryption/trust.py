@@ -8,7 +8,6 @@ from __future__ import annotations
 
 import base64
 import re
-import tempfile
 from collections.abc import Iterable, Mapping
 from ipaddress import ip_address
 from pathlib import Path
@@ -19,6 +18,7 @@ import msgspec
 from ovnloom.plugins.encryption import programs
 from ovnloom.plugins.encryption.model import DEVICES, SLOTS, WIREGUARD_KEYS, Announcement, Peer
 from ovnloom.plugins.encryption.programs import ProgramError
+from ovnloom.sdk import pki
 
 PURPOSE = "ovnloom wireguard keys 1\n"  # signed with the text: the same key signs in TLS, too
 LONGEST = 8192  # characters of an annotation; a real one has about a sixth of that
@@ -66,8 +66,10 @@ class Trust:
             held = msgspec.json.decode(present.signed, type=Signed)
             if (held.announcement, held.certificate) == (text, certificate[0]):
                 return present.signed
-        digest = programs.run("openssl", "dgst", "-sha256", "-hex", "-sign", str(self._pair), stdin=PURPOSE + text)
-        signature = base64.b64encode(bytes.fromhex(digest.rpartition("=")[2])).decode()
+        try:
+            signature = base64.b64encode(pki.signature(self._pair.read_bytes(), (PURPOSE + text).encode())).decode()
+        except ValueError as error:
+            raise ProgramError(f"cannot sign with the key in {self._pair}: {error}") from None
         signed = msgspec.json.encode(Signed(text, certificate[0], signature)).decode()
         if refusal := self._refusal(present._replace(signed=signed)):
             raise ProgramError(f"other nodes would not trust this one: {refusal}")
@@ -135,23 +137,13 @@ class Trust:
         """The chassis that has signed. Raises ``ValueError``."""
         if not CERTIFICATE.fullmatch(signed.certificate):
             raise ValueError("it has no certificate")
-        only_ours = ("-no-CApath", "-no-CAstore", "-CAfile", str(self._authority))
         try:
-            programs.run("openssl", "verify", *only_ours, "-purpose", "sslclient", stdin=signed.certificate)
-        except ProgramError as error:
-            reason = found[1] if (found := re.search(r"lookup: (.*)", str(error))) else "this node cannot check it"
-            raise ValueError(f"the nodes' CA cannot verify its certificate ({reason})") from None
-        facts = programs.run("openssl", "x509", "-noout", "-subject", "-nameopt", "RFC2253", "-pubkey", stdin=signed.certificate)
-        subject, _, public_key = facts.partition("\n")
-        with tempfile.TemporaryDirectory() as folder:
-            Path(folder, "key").write_text(public_key)
-            Path(folder, "signature").write_bytes(signature)
-            files = ("-verify", f"{folder}/key", "-signature", f"{folder}/signature")
-            try:
-                programs.run("openssl", "dgst", "-sha256", *files, stdin=PURPOSE + signed.announcement)
-            except ProgramError:
-                raise ValueError("its signature is wrong") from None
-        return subject.removeprefix("subject=CN=")
+            subject = pki.client_subject(signed.certificate.encode(), programs.read(self._authority).encode())
+        except ValueError as error:
+            raise ValueError(f"the nodes' CA cannot verify its certificate ({error})") from None
+        if not pki.is_signed_by(signed.certificate.encode(), (PURPOSE + signed.announcement).encode(), signature):
+            raise ValueError("its signature is wrong")
+        return subject.removeprefix("CN=")
 
 
 def _check(announcement: Announcement) -> None:

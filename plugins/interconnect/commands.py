@@ -5,9 +5,6 @@ from __future__ import annotations
 import asyncio
 import base64
 import json
-import secrets
-import subprocess
-import tempfile
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Annotated
@@ -49,20 +46,19 @@ class Commands:
         authority: Annotated[Path, Option(help="The folder with ca.crt and ca.key.")] = Path("/var/run/ic-tls"),
     ) -> None:
         """Prints the Secret ovn-ic-tls with a new certificate, with which a cluster reaches the shared databases."""
+        from ovnloom.sdk import pki  # here: the controller imports this module
+
         if not ZONE_NAME.fullmatch(zone):
             raise ConfigError([f"{shown(zone)} is not a valid az-name; use up to 63 letters, digits, - and _"])
         if not all((authority / name).is_file() for name in ("ca.crt", "ca.key")):
             raise ConfigError([f"{authority} lacks ca.crt or ca.key; run this in a Pod of ovn-ic-server, which has them if it uses TLS"])
-        with tempfile.TemporaryDirectory() as folder:
-            key, certificate = Path(folder, "tls.key"), Path(folder, "tls.crt")
-            command = ["openssl", "req", "-x509", "-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256", "-noenc", "-subj", f"/CN={zone}"]
-            command += ["-CA", f"{authority}/ca.crt", "-CAkey", f"{authority}/ca.key", "-set_serial", str(secrets.randbits(127))]
-            # for clients only, so that no cluster can pose as the databases
-            command += ["-addext", "basicConstraints=critical,CA:FALSE", "-addext", "extendedKeyUsage=clientAuth", "-days", str(days)]
-            result = subprocess.run([*command, "-keyout", str(key), "-out", str(certificate)], capture_output=True, text=True, check=False)
-            if result.returncode:
-                raise ConfigError([f"the authority in {authority} cannot sign: {result.stderr.strip()}"])
-            files = {path.name: base64.b64encode(path.read_bytes()).decode() for path in (authority / "ca.crt", certificate, key)}
+        try:
+            issuer, key = pki.Authority.read(authority), pki.new_key()
+            certificate = issuer.issue(pki.new_request(key, zone), days)  # for clients only, so that no cluster can pose as the databases
+        except ValueError as error:
+            raise ConfigError([f"the authority in {authority} cannot sign: {error}"]) from error
+        pems = {"ca.crt": issuer.certificate, "tls.crt": certificate, "tls.key": key}
+        files = {name: base64.b64encode(pem).decode() for name, pem in pems.items()}
         metadata = {"name": SECRET_NAME, "labels": SECRET_LABELS}
         print(json.dumps({"apiVersion": "v1", "kind": "Secret", "metadata": metadata, "data": files}, indent=2))
 

@@ -9,7 +9,7 @@ import pytest
 from structlog.testing import capture_logs
 
 from ovnloom.cli import certificate
-from ovnloom.core.process.certificates import AUTHORITY, PAIR
+from ovnloom.cli.certificates import AUTHORITY, PAIR
 from tests.core.test_certificate_times import certificate as made
 
 

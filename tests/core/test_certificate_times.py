@@ -8,19 +8,20 @@ import pytest
 from prometheus_client import CollectorRegistry
 
 from ovnloom.cli import certificate_times
-from ovnloom.core.process import certificates
+from ovnloom.cli.certificate_times import validity
+from tests.openssl import openssl
 
 
 def certificate(path: Path, days: int) -> None:
     words = ("req", "-x509", "-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256", "-nodes", "-subj", "/CN=x", "-days", str(days))
-    certificates.openssl(*words, "-keyout", "/dev/null", "-out", path)
+    openssl(*words, "-keyout", "/dev/null", "-out", path)
 
 
 def test_what_is_there_is_told(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     node, read = tmp_path / "node.crt", list[Path]()
     registry = CollectorRegistry(auto_describe=True)
     certificate_times.observe({"node": str(node), "other": str(tmp_path / "missing")}, registry)
-    monkeypatch.setattr(certificate_times, "validity", lambda file: read.append(file) or certificates.validity(file))
+    monkeypatch.setattr(certificate_times, "validity", lambda file: read.append(file) or validity(file))
 
     def days(name: str = "node") -> float | None:
         issued, expires = (

@@ -20,14 +20,13 @@ import msgspec
 import pytest
 import structlog
 
-from ovnloom.cli import certificate
+from ovnloom.cli import certificate, certificates
 from ovnloom.cli.certificate import keep
 from ovnloom.cli.signer import Signer
 from ovnloom.core.base.errors import ConfigError
 from ovnloom.core.kube.client import Client
 from ovnloom.core.kube.kinds import SUBNETS
 from ovnloom.core.kube.names import annotation_for
-from ovnloom.core.process import certificates
 from ovnloom.core.process.admission import private_path
 from ovnloom.plugins.subnet.rows import ATTACHMENT_ANNOTATIONS
 from ovnloom.plugins.vpcdns.model import CONFIG_MAPS

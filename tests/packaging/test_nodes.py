@@ -8,9 +8,9 @@ from pathlib import Path
 
 import pytest
 
-from ovnloom.cli import row_owners
+from ovnloom.cli import certificates, row_owners
 from ovnloom.cli.signer import hostname
-from ovnloom.core.process import certificates
+from ovnloom.sdk import pki
 from tests.packaging.box import PATH, Box, wait_for
 from tests.packaging.members import NEW_CERTIFICATES, Members, put_certificates
 from tests.packaging.test_start_ovs import NIC, NODE, RULES
@@ -27,8 +27,8 @@ class Node:
         self.box, self.folder = box, f"/tmp/{chassis}"
         outside = Path(box.path(self.folder))
         outside.mkdir()
-        key = certificates.new_key()
-        certificate = certificates.sign(Path(box.path("/tmp/node-ca")), certificates.new_request(key, chassis))
+        key = pki.new_key()
+        certificate = certificates.sign(Path(box.path("/tmp/node-ca")), pki.new_request(key, chassis))
         for name, content in (("key", key), ("cert", certificate), ("node.pem", key + certificate)):
             (outside / name).write_bytes(content)
 

@@ -11,9 +11,7 @@ from __future__ import annotations
 
 import asyncio
 import base64
-import subprocess
 import sys
-import tempfile
 from pathlib import Path
 from typing import Any, NamedTuple
 
@@ -22,8 +20,9 @@ import msgspec
 from ovnloom.core.base.errors import ConfigError
 from ovnloom.core.kube.client import ApiError, Client
 from ovnloom.core.process.admission import private_path
+from ovnloom.sdk import pki
 
-DAYS = "3650"
+DAYS = 3650
 KEPT = {"annotations": {"argocd.argoproj.io/sync-options": "Prune=false"}}
 EXISTS, UNCHANGED = 409, 422  # answers to who makes what is there, and to who changes what is kept already (certificates.yaml of the chart)
 WEBHOOK = "kube-ovn-webhook"
@@ -54,21 +53,12 @@ KINDS = {
 
 
 def files(kind: Kind, namespace: str) -> dict[str, bytes]:
-    """What the Secret holds, by key. Raises ``CalledProcessError``."""
-
-    def openssl(*words: str) -> None:
-        subprocess.run(["openssl", *words], cwd=folder, check=True, capture_output=True)
-
-    host = kind.host.format(namespace=namespace)
-    with tempfile.TemporaryDirectory() as folder:
-        new = ("req", "-newkey", "rsa:2048", "-nodes")
-        openssl(
-            *new, "-x509", "-days", DAYS, "-subj", f"/CN=ovnloom CA of {kind.host.partition('.')[0]}", "-keyout", "ca.key", "-out", kind.ca
-        )
-        openssl(*new, "-subj", f"/CN={host}"[:67], "-addext", f"subjectAltName=DNS:{host}", "-keyout", kind.key, "-out", "request")
-        signed = ("-CA", kind.ca, "-CAkey", "ca.key", "-CAcreateserial", "-copy_extensions", "copy")
-        openssl("x509", "-req", "-in", "request", *signed, "-days", DAYS, "-out", kind.certificate)
-        return {name: Path(folder, name).read_bytes() for name in (kind.ca, kind.certificate, kind.key, kind.ca_key) if name}
+    """What the Secret holds, by key."""
+    host, key = kind.host.format(namespace=namespace), pki.new_key(rsa_bits=2048)
+    authority = pki.Authority.create(f"ovnloom CA of {host.partition('.')[0]}", pki.new_key(rsa_bits=2048), DAYS)
+    certificate = authority.issue(pki.new_request(key, host[:63]), DAYS, host=host)
+    pems = {kind.ca: authority.certificate, kind.certificate: certificate, kind.key: key, kind.ca_key: authority.key}
+    return {name: pem for name, pem in pems.items() if name}
 
 
 def held(name: str, folder: Path = HELD) -> dict[str, str]:

@@ -24,7 +24,7 @@ from pathlib import Path
 from typing import Any, TypeVar
 
 from ovnloom.agent import netns
-from ovnloom.core.process import certificates
+from ovnloom.cli import certificates
 from ovnloom.plugins.encryption import programs
 from ovnloom.plugins.encryption.model import TUNNEL_MODE, WIREGUARD_KEYS
 from ovnloom.sandbox.ready import until

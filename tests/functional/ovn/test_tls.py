@@ -16,11 +16,11 @@ from ovnloom.core.kube.client import ApiError, Client
 from ovnloom.core.ovn import remote as requests
 from ovnloom.core.ovn import session as sessions
 from ovnloom.core.ovn.session import Session, Tls
-from ovnloom.core.process.certificates import openssl
 from tests.functional.ovn.conftest import Open
 from tests.functional.ovn.words import done, port, with_switch
 from tests.functional.ovn_server import Ovn, programs
 from tests.functional.ports import free_port
+from tests.openssl import openssl
 
 pytestmark = pytest.mark.ovn
 

@@ -12,6 +12,8 @@ import pytest
 from ovnloom.plugins.encryption import trust
 from ovnloom.plugins.encryption.model import Announcement, Peer, PublicKey
 from ovnloom.plugins.encryption.trust import Claim, Trust
+from ovnloom.sdk import pki
+from tests.openssl import openssl
 from tests.plugins.encryption.authority import certify, make_authority
 
 KEY, OTHER_KEY = (base64.b64encode(bytes([byte]) * 32).decode() for byte in (1, 2))
@@ -112,3 +114,28 @@ def test_it_is_signed_again_only_with_a_new_certificate(home: Path) -> None:
 def test_a_node_without_a_certificate_is_told_where_to_look(tmp_path: Path) -> None:
     with pytest.raises(OSError, match=r"there is no certificate .* ovs-ovn"):
         claim(tmp_path, announcement("a"))
+
+
+def test_signatures_are_those_of_openssl(home: Path, tmp_path: Path) -> None:
+    """Nodes of release 0.1 sign and verify with it."""
+    pair, ours = home / "a/node.pem", tmp_path / "signature"
+    theirs = bytes.fromhex(openssl("dgst", "-sha256", "-hex", "-sign", pair, stdin=b"text").rpartition("=")[2])
+    assert pki.is_signed_by(pair.read_bytes(), b"text", theirs)
+    ours.write_bytes(pki.signature(pair.read_bytes(), b"text"))
+    assert "OK" in openssl("dgst", "-sha256", "-prverify", pair, "-signature", ours, stdin=b"text")
+    assert "OK" in openssl("verify", "-CAfile", home / "ca.crt", "-purpose", "sslclient", pair)
+
+
+def test_certificates_that_have_expired_or_are_for_servers_are_refused(home: Path) -> None:
+    authority = pki.Authority.read(home)
+    expired = authority.issue(pki.new_request(pki.new_key(), "a"), days=0)
+    signed = ("-key", home / "a/node.pem", "-CA", home / "ca.crt", "-CAkey", home / "ca.key")
+    of_server = openssl("req", "-x509", *signed, "-subj", "/CN=a", "-addext", "extendedKeyUsage=serverAuth").encode()
+    for certificate, reason in ((expired, "has expired"), (of_server, "not for clients")):
+        with pytest.raises(ValueError, match=reason):
+            pki.client_subject(certificate, authority.certificate)
+
+
+def test_a_ca_with_the_wrong_key_signs_nothing(home: Path) -> None:
+    with pytest.raises(ValueError, match="does not match"):
+        pki.Authority.read(home)._replace(key=pki.new_key()).issue(pki.new_request(pki.new_key(), "a"), days=1)
