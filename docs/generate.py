@@ -88,7 +88,8 @@ TOPICS: Mapping[str, tuple[str, ...]] = {
         "PodConfig",
         "why_no_pod_config",
     ),
-    "Faults": ("Invalid", "Warn", "NotYet", "Wrong", "Retry", "shown", "Limit", "register_limit", "match_problems"),
+    "The last valid spec": ("keep_valid_spec", "last_valid_spec"),
+    "Problems": ("Problem", "Invalid", "Warn", "NotYet", "Wrong", "Retry", "shown", "Limit", "register_limit", "match_problems"),
     "Fields that no plugin supports": ("FieldRule", "FieldRules", "UnsupportedFields"),
     "Traces": ("Arrival", "Hop"),
     "Metrics": ("Metric", "GaugeMetricFamily", "CounterMetricFamily"),
@@ -99,7 +100,7 @@ EVERYDAY = {
     *("Plugin", "Settings", "Kind", "Object", "Metadata", "Fields", "Status", "Key", "key_of", "Crd", "Field", "field_errors", "View"),
     *("PODS", "Pod", "NODES", "Node", "NAMESPACES", "Namespace", "SUBNETS", "Subnet", "AddressLease"),
     *("Row", "RowKey", "MapEntries", "SetElement", "reserve_priority", "Annotations", "Labels", "Finalizer", "ManagedObject", "condition"),
-    *("Invalid", "Warn", "NotYet", "shown", "WorkerContext"),
+    *("Problem", "Invalid", "Warn", "NotYet", "shown", "WorkerContext"),
 }
 MODULES = {
     "Tests: `ovnloom.sdk.testing`": "testing",

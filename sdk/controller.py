@@ -3,7 +3,7 @@
 from prometheus_client import Metric
 from prometheus_client.core import CounterMetricFamily, GaugeMetricFamily
 
-from ovnloom.core.base.errors import ConfigError, Invalid, NotYet, Retry, Warn, Wrong, shown
+from ovnloom.core.base.errors import ConfigError, Invalid, Level, NotYet, Problem, Retry, Warn, Wrong, shown
 from ovnloom.core.base.limits import Limit, register_limit
 from ovnloom.core.base.renamed import keep_older_names
 from ovnloom.core.config import ClusterConfig, Settings
@@ -66,14 +66,17 @@ from ovnloom.core.plugin_host.unsupported import IGNORE, REFUSE, SUPPORTED, Fiel
 from ovnloom.core.reading.contexts import Worker, WorkerContext
 from ovnloom.core.reading.objects import Stale
 from ovnloom.core.reading.view import View
+from ovnloom.sdk.config_maps import CONFIG_MAPS, ConfigMap
 from ovnloom.sdk.ip_objects import ip_object, recorded_ip_object, with_recorded_addresses
 from ovnloom.sdk.match import match_problems
 from ovnloom.sdk.plugin import Plugin
 from ovnloom.sdk.pod_configs import ExtraInterface, config_of, interface_provider, is_forwarding, pod_config, why_no_pod_config
 from ovnloom.sdk.services import SERVICES, Service
+from ovnloom.sdk.valid_specs import keep_valid_spec, last_valid_spec
 
 __all__ = [
     "CONDITIONED_NODES",
+    "CONFIG_MAPS",
     "IGNORE",
     "IN_PART",
     "IPS",
@@ -101,6 +104,7 @@ __all__ = [
     "ConditionedNode",
     "Conditions",
     "ConfigError",
+    "ConfigMap",
     "Contribution",
     "CounterMetricFamily",
     "Crd",
@@ -118,6 +122,7 @@ __all__ = [
     "Kind",
     "LabelSelector",
     "Labels",
+    "Level",
     "Limit",
     "ManagedObject",
     "MapEntries",
@@ -135,6 +140,7 @@ __all__ = [
     "Pod",
     "PodConfig",
     "PodSpec",
+    "Problem",
     "Retry",
     "Row",
     "RowKey",
@@ -167,8 +173,10 @@ __all__ = [
     "interface_provider",
     "ip_object",
     "is_forwarding",
+    "keep_valid_spec",
     "key_of",
     "kind_id",
+    "last_valid_spec",
     "match_problems",
     "older_first",
     "pod_config",

@@ -2,16 +2,23 @@
 
 from __future__ import annotations
 
-from ovnloom.core.kube.kinds import NODES, Node, Pod, Subnet
+from contextlib import suppress
+from typing import Any, NamedTuple
+
+import msgspec
+
+from ovnloom.core.kube.kinds import NETWORK_ATTACHMENT_DEFINITIONS, NODES, Node, Pod, Subnet
 from ovnloom.core.kube.names import CHASSIS, in_ovn
 from ovnloom.core.kube.pod_config import POD_CONFIGS
 from ovnloom.core.kube.resource import Fields, Kind, Object
 from ovnloom.core.reading.view import View
-from ovnloom.sdk.names import report_key
+from ovnloom.sdk.names import NIC, report_key
 
 __all__ = [
     "DEFAULT_ROUTE",
     "VLANS",
+    "ExternalLink",
+    "external_link",
     "has_lost_default_route",
     "member_labels",
     "provider_network",
@@ -20,6 +27,7 @@ __all__ = [
 ]
 
 DEFAULT_ROUTE = "default-route"  # the annotation ``no_carrier`` of a node has this value if its default route uses that NIC, else "true"
+_PLAIN_MACVLAN = {"cniVersion", "name", "type", "master", "mode", "ipam"}  # the keys of a CNI configuration that the agent can follow
 
 
 class VlanSpec(Fields):
@@ -81,3 +89,27 @@ def why_pod_is_cut_off(pod: Pod, subnet: Subnet, view: View) -> str:
             if interface.subnet == subnet.metadata.name and interface.name in config.status.no_carrier:
                 return f"{interface.nic or 'the NIC'} of node {node.metadata.name} has no carrier"
     return ""
+
+
+class ExternalLink(NamedTuple):
+    """How a gateway's Pod gets its interface in a Subnet. Multus makes it from the NetworkAttachmentDefinition *definition*. Without one
+    the agent makes it, as an ``ExtraInterface`` with this *nic*.
+    """
+
+    nic: str = ""
+    definition: str = ""
+
+
+def external_link(subnet: Subnet, view: View) -> ExternalLink:
+    """The Subnet's annotation ``ovnloom.io/nic`` comes before its NetworkAttachmentDefinition. A plain macvlan needs no Multus."""
+    if in_ovn(subnet.spec.provider):
+        return ExternalLink()
+    name, _, namespace = subnet.spec.provider.rpartition(".")
+    nic = subnet.metadata.annotations.get(NIC, "").strip()
+    if nic or (definition := view.get(NETWORK_ATTACHMENT_DEFINITIONS, name, namespace)) is None:
+        return ExternalLink(nic)
+    with suppress(msgspec.DecodeError):
+        config = msgspec.json.decode(definition.spec.config, type=dict[str, Any])
+        if config.keys() <= _PLAIN_MACVLAN and (config.get("type"), config.get("mode", "bridge")) == ("macvlan", "bridge"):
+            return ExternalLink(str(config.get("master", "")))
+    return ExternalLink(definition=f"{namespace}/{name}")

@@ -79,7 +79,7 @@ class DryRunResult:
         obj = self.live.get(key.resource, {}).get(key)
         if obj is None:
             return Findings(None)
-        errors, warnings = dict.fromkeys(engine.errors.get(key, ())), engine.rendering.warnings.get(key, ())
+        errors, warnings = dict.fromkeys(map(str, engine.errors.get(key, ()))), engine.rendering.warnings.get(key, ())
         for message in self.errors.get(key, ()):  # as in Events, some of which end with the reason in brackets
             if message not in warnings and not any(message.startswith(f"{error} (") for error in errors):
                 errors[message] = None

@@ -7,6 +7,9 @@ while.
 
 from __future__ import annotations
 
+from enum import Enum, auto
+from typing import Self
+
 from ovnloom.core.base.renamed import parameters_also_named
 
 
@@ -15,41 +18,70 @@ def shown(text: str) -> str:
     return repr(text[:60]) + ("…" if len(text) > 60 else "")
 
 
-class Warn(str):
-    """A message of ``validate`` that stops nothing: the object is applied, and its author gets an Event. A plain ``str`` stops it."""
+class Level(Enum):
+    """How bad a ``Problem`` is."""
 
-    __slots__ = ()
+    WARNING, WAITING, MISSING, ERROR = auto(), auto(), auto(), auto()
 
 
-class NotYet(str):
-    """A message about what is missing and may still come, such as a Subnet that does not exist yet. The API server stores the object
-    all the same, and it is applied when that is there.
+class Problem(str):
+    """What is wrong with an object, how badly, and why: ``Problem("spec.subnet: there is no Subnet x", Level.MISSING, "NoSubnet")``.
 
-    ``validate`` yields it, or a hook raises ``Invalid(NotYet("…"))``.
+    Yield it from ``validate`` or ``admission_warnings``, raise it in an ``Invalid``, or pass it to ``view.warn``, which never blocks. Core
+    makes the Event, the condition ``Ready`` and the webhook's answer from it. *reason* is one word in CamelCase.
+
+    | ``Level`` | short form | for | blocks the object | Event | a validating webhook |
+    |---|---|---|---|---|---|
+    | ``WARNING`` | ``Warn`` | what is probably not meant | no | yes | warns |
+    | ``WAITING`` | | what is about to resolve by itself | yes | no | warns |
+    | ``MISSING`` | ``NotYet`` | what another object can solve | yes | yes | warns |
+    | ``ERROR`` | ``Wrong`` | what never works as it is written | yes | yes | refuses |
+
+    A plain ``str`` is an ``ERROR``, but a ``WARNING`` in ``admission_warnings``. String operations return a plain ``str``.
     """
 
-    __slots__ = ()
+    level, reason = Level.ERROR, ""
+
+    def __new__(cls, message: object = "", level: Level | None = None, reason: str = "") -> Self:
+        problem = super().__new__(cls, message)
+        problem.level, problem.reason = level or cls.level, reason
+        return problem
+
+    @staticmethod
+    def of(found: str | Invalid, reason: str = "", level: Level = Level.ERROR) -> Problem:
+        """*found* as a ``Problem``. *reason* and *level* count where it has none of its own."""
+        if isinstance(found, Invalid):
+            return Problem.of(found.message, reason if found.reason == "Invalid" else found.reason, level)
+        return Problem(found, found.level, found.reason or reason) if isinstance(found, Problem) else Problem(found, level, reason)
 
 
-class Wrong(str):
-    """A message of ``admission_warnings`` about what never works as it is written. Where the API server refuses wrong objects, it refuses
-    this one; after a plain ``str`` it stores it.
-    """
+class Warn(Problem):
+    """A ``Problem`` of the level ``WARNING``."""
 
-    __slots__ = ()
+    level = Level.WARNING
+
+
+class NotYet(Problem):
+    """A ``Problem`` of the level ``MISSING``."""
+
+    level = Level.MISSING
+
+
+class Wrong(Problem):
+    """A ``Problem`` of the level ``ERROR``."""
 
 
 class Invalid(Exception):
     """The object cannot be applied as it is: *message* says which field is wrong and what to write, or what is missing.
 
-    It becomes an Event, and nothing is tried again until the object changes, or what was read for it. If *message* is a ``NotYet``, the API
-    server never refuses the object.
+    It becomes an Event, and nothing is tried again until the object changes, or what was read for it. *message* may be a ``Problem``;
+    *level* makes it one.
     """
 
     @parameters_also_named(sentence="message")
-    def __init__(self, message: str, *, reason: str = "Invalid") -> None:
+    def __init__(self, message: str, *, reason: str = "Invalid", level: Level | None = None) -> None:
         super().__init__(message)
-        self.message, self.reason = message, reason
+        self.message, self.reason = Problem(message, level) if level else message, getattr(message, "reason", "") or reason
 
 
 class Retry(Exception):

@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING
 
 import structlog
 
-from ovnloom.core.base.errors import Invalid, Retry, Warn
+from ovnloom.core.base.errors import Invalid, Level, Problem, Retry
 from ovnloom.core.base.limits import MAX_CHANGES_PER_STEP
 from ovnloom.core.desired.packed import Packed, PackedContributions, pack
 from ovnloom.core.desired.store import NO_CHANGES, Changes
@@ -265,7 +265,7 @@ class Rendering:
                     return None
                 skipped_plugins |= failed
             for message in outcome.result or ():
-                if isinstance(message, Warn):
+                if Problem.of(message).level is Level.WARNING:
                     view.warn(message)
                 else:
                     errors.append(message)
@@ -361,13 +361,13 @@ class Rendering:
         self.warnings.pop(key, None)
         (self._applied_in_part.add if view.in_part else self._applied_in_part.discard)(key)
         if view.warnings:
-            self.warnings[key] = tuple(view.warnings)
+            self.warnings[key] = tuple(map(str, view.warnings))
 
     def _note_failure(self, key: Key, plugin: Plugin, error: Exception) -> None:
         """Handles the *error* of a plugin. Its former contributions stay."""
         if isinstance(error, Invalid):
-            self.errors[key] = [str(error)]
-            self.report.add_invalid(key, error.reason, str(error))
+            self.errors[key] = [message := error.message if isinstance(error.message, Problem) else str(error)]
+            self.report.add_invalid(key, error.reason, message)
         elif isinstance(error, Retry):
             self.report.add_waiting(key, str(error), error.after)
         elif isinstance(error, Stale):

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
+from ovnloom.core.base.errors import Level, Problem
 from ovnloom.core.ipam.refusals import KUBE_OVN_REASON_TEXT, POD_REASONS
 from ovnloom.core.kube.failure import WAITING, Failure
 from ovnloom.core.kube.kinds import PODS
@@ -25,6 +26,10 @@ class Report:
         """*key* is not applied as its author wrote it. Events of pods have Kube-OVN's reason, if there is one. Ours is then part of the
         message.
         """
+        problem = Problem.of(message, reason)
+        if problem.level is Level.WAITING:
+            return
+        reason, message = problem.reason, str(problem)
         if key.resource == PODS.resource and (kube_ovn_reason := POD_REASONS.get(reason)):
             suffix = "" if reason == "Invalid" else f" ({KUBE_OVN_REASON_TEXT.get(reason, reason)})"
             self._failures.append(Failure(key, kube_ovn_reason, message + suffix, cause=reason))
@@ -37,8 +42,10 @@ class Report:
 
     def add_warnings(self, key: Key, view: View) -> None:
         """What plugins gave to ``view.warn`` while they looked at *key*."""
-        self._failures += [Failure(key, reason, message) for message, reason in view.warnings.items()]
-        self._failures += [Failure(about, reason, message) for (about, message), reason in view.warnings_elsewhere.items()]
+        warnings = {(key, message): reason for message, reason in view.warnings.items()} | view.warnings_elsewhere
+        for (about, message), reason in warnings.items():
+            if (problem := Problem.of(message, reason)).level is not Level.WAITING:
+                self._failures.append(Failure(about, problem.reason, str(problem)))
 
     def take(self) -> list[Failure]:
         """All failures since the last call."""

@@ -60,7 +60,8 @@ class Statuses:
         if kind.ready_reason:
             view, ignored = self._rendering.view(), self._rendering.plugins.unsupported.ignored(obj)
             in_part = self._rendering.is_applied_in_part(key)
-            status.add_ready(wanted, kind, list(view.errors_of(key)), [*view.warnings_of(key), *ignored], in_part=in_part)
+            errors = [*dict.fromkeys([*self._rendering.errors.get(key, ()), *view.errors_of(key)])]  # the first ones have their reasons
+            status.add_ready(wanted, kind, errors, [*view.warnings_of(key), *ignored], in_part=in_part)
 
     def _refusal(self, key: Key) -> tuple[str, str] | None:
         """Why *key* is not applied as plugins want it, though it is valid: reason and message."""

@@ -10,6 +10,7 @@ from typing import Any
 
 import msgspec
 
+from ovnloom.core.base.errors import Problem
 from ovnloom.core.kube.resource import Kind, Object
 
 MAX_EXACT = 2**53  # larger whole numbers have neighbours that are the same as floats
@@ -18,7 +19,7 @@ IN_PART = "AppliedInPart"  # reason of a condition of an object that is applied 
 
 def condition(type: str, ok: bool, reason: str, message: str = "") -> dict[str, object]:
     """A condition for ``status``: ``condition("Ready", True, "Applied")``. Core adds the times."""
-    return {"type": type, "status": "True" if ok else "False", "reason": reason, "message": message}
+    return {"type": type, "status": "True" if ok else "False", "reason": reason, "message": str(message)}
 
 
 def add_ready(wanted: dict[str, Any], kind: Kind[Any], errors: Sequence[str], warnings: Sequence[str], *, in_part: bool) -> None:
@@ -26,7 +27,7 @@ def add_ready(wanted: dict[str, Any], kind: Kind[Any], errors: Sequence[str], wa
     conditions = wanted.get("conditions", ())
     others = [other for other in conditions if other["type"] != "Ready"]
     if errors:
-        ready = condition("Ready", False, kind.invalid_reason, "; ".join(errors))
+        ready = condition("Ready", False, Problem.of(errors[0], kind.invalid_reason).reason, "; ".join(errors))
     elif len(others) < len(conditions):
         return
     else:

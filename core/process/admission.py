@@ -19,7 +19,7 @@ import msgspec
 import structlog
 from aiohttp import web
 
-from ovnloom.core.base.errors import Invalid, NotYet, Warn, Wrong
+from ovnloom.core.base.errors import Invalid, Level, Problem
 from ovnloom.core.kube.kinds import PODS, SUBNETS
 from ovnloom.core.kube.resource import Kind, Metadata, Object, key_of
 from ovnloom.core.process import listen
@@ -208,23 +208,15 @@ def _read(kind: Kind[Object], raw: msgspec.Raw) -> Object | None:
 def _answers(hook: str, kind: Kind[Object], obj: Object, plugins: PluginSet, view: View, **more: Any) -> _Answers:
     """What one hook says. A plugin that needs a newer cache is left out: it sees the object again when that is stored."""
     answers = _Answers([], [], [])
-    for outcome in plugins.fan_out(hook, obj=obj, view=view, **more):
-        if isinstance(outcome.error, Invalid):
-            message = outcome.error.message
-            (answers.missing if isinstance(message, NotYet) else answers.wrong).append(f"{outcome.plugin.name}: {message}")
-        elif outcome.error and not isinstance(outcome.error, Stale):
-            log.error("plugin.failed", plugin=outcome.plugin.name, hook=hook, object=str(key_of(kind, obj)), exc_info=outcome.error)
-        for message in outcome.result or ():
-            match message:
-                case NotYet():
-                    messages = answers.missing
-                case Warn():
-                    messages = answers.warnings
-                case Wrong():
-                    messages = answers.wrong
-                case _:
-                    messages = answers.warnings if hook == "admission_warnings" else answers.wrong
-            messages.append(f"{outcome.plugin.name}: {message}")
+    by_level = {Level.ERROR: answers.wrong, Level.WARNING: answers.warnings}
+    plain = Level.WARNING if hook == "admission_warnings" else Level.ERROR
+    for plugin, messages, error in plugins.fan_out(hook, obj=obj, view=view, **more):
+        if isinstance(error, Invalid):
+            messages = [Problem.of(error)]
+        elif error and not isinstance(error, Stale):
+            log.error("plugin.failed", plugin=plugin.name, hook=hook, object=str(key_of(kind, obj)), exc_info=error)
+        for message in messages or ():
+            by_level.get(Problem.of(message, level=plain).level, answers.missing).append(f"{plugin.name}: {message}")
     return answers
 
 

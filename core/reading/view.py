@@ -124,7 +124,7 @@ class View(PodSets, AddressReads):
         """The messages that say why an object is not applied, or not all of it: it is invalid, another object or plugin has a row that it
         wants, or the database refuses one. Only for ``status``, which is called again when that changes.
         """
-        return [*self._errors.get(key, ()), *self._refused(key)]
+        return [*map(str, self._errors.get(key, ())), *self._refused(key)]
 
     def warnings_of(self, key: Key) -> Collection[str]:
         """The messages that plugins gave to ``warn`` about an object. Only for ``status``."""

@@ -6,7 +6,7 @@ A gateway with an error is still rendered, as it was before. Core would keep its
 from __future__ import annotations
 
 from bisect import bisect_left, bisect_right
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from contextlib import suppress
 from operator import attrgetter
 from typing import NamedTuple
@@ -16,7 +16,6 @@ from msgspec.structs import replace
 from ovnloom.plugins.egressgateway import tenancy, validate
 from ovnloom.plugins.egressgateway.deployment import belongs_to, deployment_of, is_made_by_kube_ovn
 from ovnloom.plugins.egressgateway.frr import Frr, frr
-from ovnloom.plugins.egressgateway.link import ExternalLink, external_link
 from ovnloom.plugins.egressgateway.model import BGP_CONFS, EVPN_CONFS, GATEWAYS, IP_POOLS, GatewaySpec, VpcEgressGateway, parse_block
 from ovnloom.sdk import (
     NAMESPACES,
@@ -24,7 +23,9 @@ from ovnloom.sdk import (
     VPCS,
     ClusterConfig,
     Invalid,
+    Level,
     NotYet,
+    Problem,
     Subnet,
     View,
     net,
@@ -34,12 +35,7 @@ from ovnloom.sdk import (
     why_no_pod_config,
 )
 from ovnloom.sdk.names import ALLOW_ROUTES, DEFAULT_PROVIDER, in_ovn, named_pool
-
-
-class Waiting(NotYet):
-    """A message about a Subnet that is not ready yet. That is usually brief, so it causes no Event."""
-
-    __slots__ = ()
+from ovnloom.sdk.uplinks import ExternalLink, external_link, member_labels
 
 
 class Setup(NamedTuple):
@@ -53,6 +49,7 @@ class Setup(NamedTuple):
     internal: Subnet
     external: Subnet
     link: ExternalLink
+    node_labels: Mapping[str, str]
     translated: Sequence[net.Network] = ()
     routed: Sequence[net.Network] = ()
     own_pods_only: bool = False
@@ -100,7 +97,7 @@ def decide(gateway: VpcEgressGateway, view: View, cluster: ClusterConfig, *, ign
     if not current.errors or (last_valid := gateway.last_valid) is None:
         return current
     fallback = _decide(last_valid, view, cluster, ignore_others=ignore_others, is_last_valid=True)
-    waiting = [error for error in fallback.errors if isinstance(error, Waiting) and error not in current.errors]
+    waiting = [error for error in fallback.errors if Problem.of(error).level is Level.WAITING and error not in current.errors]
     return Decision(fallback.setup, [*current.errors, *waiting])
 
 
@@ -185,7 +182,7 @@ def _setup(gateway: VpcEgressGateway, view: View, cluster: ClusterConfig) -> Set
     for field, pool, name in (("internalIPPool", spec.internal_ip_pool, inside), ("externalIPPool", spec.external_ip_pool, outside)):
         if pool:
             _check_pool(f"spec.{field}", pool, name, gateway, view, cluster)
-    setup = Setup(gateway, vpc, internal, external, external_link(external, view))
+    setup = Setup(gateway, vpc, internal, external, external_link(external, view), member_labels(external, view))
     if not setup.families:
         raise Invalid(f"spec.externalSubnet: Subnets {outside} and {inside} have no IP version in common; name another")
     return _with_sources(setup, view, cluster)
@@ -206,7 +203,7 @@ def _subnet(field: str, name: str, gateway: VpcEgressGateway, view: View, cluste
     if view.get_referenced(SUBNETS, name, gateway) is None:
         raise Invalid(NotYet(f"{field}: there is no Subnet {shown(name)}; create it or name another"))
     if (subnet := view.applied_subnet(name)) is None or not subnet.spec.gateway:
-        raise Invalid(Waiting(f"{field}: Subnet {name} has no addresses and gateway yet; see its Events"))
+        raise Invalid(Problem(f"{field}: Subnet {name} has no addresses and gateway yet; see its Events", Level.WAITING))
     if why := tenants.why_not_use(name, gateway.metadata.namespace, view, cluster):
         raise Invalid(NotYet(f"{field}: Subnet {name} {why}"))
     return subnet
@@ -254,7 +251,7 @@ def _with_sources(setup: Setup, view: View, cluster: ClusterConfig) -> Setup:
             if name in by_name:
                 blocks += by_name[name].blocks
             elif (named := view.get(SUBNETS, name)) and view.applied_subnet(name) is None and named.on_router:
-                left_out.append(Waiting(f"{field}.subnets: Subnet {name} has no addresses yet; see its Events"))
+                left_out.append(Problem(f"{field}.subnets: Subnet {name} has no addresses yet; see its Events", Level.WAITING))
             else:
                 left_out.append(NotYet(f"{field}.subnets: the router of Vpc {setup.vpc} has no Subnet {shown(name)}; name one that it has"))
         left_out += (
@@ -282,7 +279,7 @@ def _outside_subnets(field: str, blocks: Sequence[net.Network], setup: Setup, vi
     for subnet in view.list(SUBNETS):  # a new one is in no Vpc's index until its ``spec.vpc`` is filled in
         name, vpc = subnet.metadata.name, subnet.spec.vpc or cluster.router
         if vpc == setup.vpc and view.applied_subnet(name) is None and not _without(blocks, subnet.blocks):
-            return Waiting(f"{field}: Subnet {name} has no addresses yet; see its Events")
+            return Problem(f"{field}: Subnet {name} has no addresses yet; see its Events", Level.WAITING)
     namespace = setup.gateway.metadata.namespace
     why = f"the Vpc is not for Namespace {namespace} alone; name only Subnets whose spec.namespaces is [{namespace}]"
     return NotYet(f"{field}: addresses outside the Subnets of Vpc {setup.vpc} are left out: {why}")

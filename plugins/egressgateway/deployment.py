@@ -8,8 +8,9 @@ from typing import TYPE_CHECKING, Any
 
 import msgspec
 
+from ovnloom.plugins.egressgateway.entries import EXTERNAL
 from ovnloom.plugins.egressgateway.model import GATEWAYS, PLUGIN, GatewaySpec, VpcEgressGateway
-from ovnloom.sdk import Key, ManagedObject, View
+from ovnloom.sdk import Key, ManagedObject, View, interface_provider
 from ovnloom.sdk.names import (
     CONFIGURED_BY,
     CONTROLLER,
@@ -95,12 +96,12 @@ def _annotations(setup: Setup) -> Iterator[tuple[str, str]]:
     yield EXTERNAL_SUBNET, setup.external.metadata.name
     yield FRR_CONFIG, setup.frr.config
     yield VNI, setup.frr.vni
-    if link.network:
-        yield NETWORKS, link.network
+    if link.definition:
+        yield NETWORKS, link.definition
     if pool := ";".join(spec.internal_ips) or spec.internal_ip_pool:
         yield IP_POOL, pool
     if pool := ";".join(spec.external_ips) or spec.external_ip_pool:
-        yield annotation_for(link.provider, IP_POOL), pool
+        yield annotation_for(interface_provider(EXTERNAL, setup.external), IP_POOL), pool
 
 
 def _strategy(spec: GatewaySpec) -> Mapping[str, object]:
@@ -115,7 +116,7 @@ def _template(setup: Setup, image: str, annotations: Mapping[str, str]) -> dict[
     spec, labels = setup.spec, setup.gateway.labels
     # replicas of different versions may share a node, or a rollout would need a spare one
     apart = {"labelSelector": {"matchLabels": labels}, "matchLabelKeys": ["pod-template-hash"], "topologyKey": "kubernetes.io/hostname"}
-    must_be_apart, terms = spec.pod_anti_affinity == "Required", _node_terms(spec, dict(setup.link.node_labels))
+    must_be_apart, terms = spec.pod_anti_affinity == "Required", _node_terms(spec, setup.node_labels)
     config = {"path": "frr.conf", "fieldRef": {"fieldPath": f"metadata.annotations['{FRR_CONFIG}']"}}
     frr_volumes = [{"name": "config", "downwardAPI": {"items": [config]}}, {"name": "state", "emptyDir": {"sizeLimit": "16Mi"}}]
     pod = {

@@ -6,14 +6,27 @@ import re
 from collections.abc import Iterable
 from dataclasses import replace
 from decimal import Decimal
-from functools import lru_cache
 from hashlib import sha256
 from typing import Annotated, Any
 
 import msgspec
 
-from ovnloom.sdk import PODS, CelRule, Crd, Field, Fields, Kind, LabelSelector, Object, Pod, Status, formats, net
-from ovnloom.sdk.names import ANNOTATION, APPLIED_SPEC, LONGEST_LABEL, truncate_with_hash
+from ovnloom.sdk import (
+    PODS,
+    CelRule,
+    Crd,
+    Field,
+    Fields,
+    Kind,
+    LabelSelector,
+    Object,
+    Pod,
+    Status,
+    formats,
+    last_valid_spec,
+    net,
+)
+from ovnloom.sdk.names import ANNOTATION, LONGEST_LABEL, truncate_with_hash
 
 PLUGIN = "egressgateway"
 APP, GATEWAY_LABEL = "vpc-egress-gateway", ANNOTATION + "vpc-egress-gateway"  # the labels of its Pods: ``app``, and the gateway's name
@@ -212,8 +225,13 @@ class VpcEgressGateway(Object):
 
     @property
     def last_valid(self) -> VpcEgressGateway | None:
-        """The gateway with the ``spec`` in its annotation ``APPLIED_SPEC``. Its author can write that, so check it like any other."""
-        spec = _spec_from_json(self.metadata.annotations.get(APPLIED_SPEC, ""))
+        """The gateway with its last valid ``spec``."""
+        spec = last_valid_spec(self, GatewaySpec)
+        try:
+            for selector in spec.selectors if spec else ():
+                msgspec.convert([selector.namespace_selector or {}, selector.pod_selector or {}], list[_LabelSelectorSchema])
+        except (msgspec.ValidationError, RecursionError):
+            return None
         return msgspec.structs.replace(self, spec=msgspec.structs.replace(spec, prefix=self.spec.prefix)) if spec else None
 
 
@@ -222,23 +240,6 @@ class _LabelSelectorSchema(Fields):
 
     match_labels: dict[str, str] = {}
     match_expressions: tuple[Requirement, ...] = ()
-
-
-def spec_as_json(spec: GatewaySpec) -> str:
-    """For the annotation ``APPLIED_SPEC``."""
-    defaults = msgspec.to_builtins(GatewaySpec())
-    return msgspec.json.encode({name: value for name, value in msgspec.to_builtins(spec).items() if value != defaults[name]}).decode()
-
-
-@lru_cache(256)
-def _spec_from_json(text: str) -> GatewaySpec | None:
-    try:
-        spec = msgspec.json.decode(text, type=GatewaySpec)
-        for selector in spec.selectors:
-            msgspec.convert([selector.namespace_selector or {}, selector.pod_selector or {}], list[_LabelSelectorSchema])
-    except (msgspec.DecodeError, RecursionError):
-        return None
-    return spec
 
 
 class BgpConfSpec(Fields):

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator, Mapping
 
 from ovnloom.plugins.egressgateway import bfd, deployment, explain, rows, statuses, validate
-from ovnloom.plugins.egressgateway.decision import Setup, Waiting, decide
+from ovnloom.plugins.egressgateway.decision import Setup, decide
 from ovnloom.plugins.egressgateway.entries import ENTRY, EXTERNAL, Forwarding
 from ovnloom.plugins.egressgateway.model import (
     BGP_CONFS,
@@ -16,7 +16,6 @@ from ovnloom.plugins.egressgateway.model import (
     EvpnConf,
     VpcEgressGateway,
     bits_per_second,
-    spec_as_json,
 )
 from ovnloom.plugins.egressgateway.replicas import is_configured_by_agent, pods_of, replicas_of
 from ovnloom.plugins.egressgateway.settings import EgressGatewayConfig
@@ -27,25 +26,26 @@ from ovnloom.sdk import (
     PODS,
     SUBNETS,
     VPCS,
-    Annotations,
     Arrival,
     Contribution,
     ExtraInterface,
     Hop,
     Invalid,
     Kind,
+    Level,
     NotYet,
     Object,
     Plugin,
     Pod,
+    Problem,
     View,
-    Wrong,
     config_of,
     hookimpl,
+    keep_valid_spec,
     key_of,
     pod_config,
 )
-from ovnloom.sdk.names import APPLIED_SPEC, CONFIGURED_BY
+from ovnloom.sdk.names import CONFIGURED_BY
 from ovnloom.sdk.replies import return_paths
 from ovnloom.sdk.uplinks import VLANS
 from ovnloom.sdk.workloads import DEPLOYMENTS
@@ -75,13 +75,12 @@ class EgressGatewayPlugin(Plugin):
             return
         decision = decide(obj, view, self.cluster)
         for message in decision.messages:
-            if not isinstance(message, Waiting):
-                view.warn(message, GATEWAYS.invalid_reason)
+            view.warn(message, GATEWAYS.invalid_reason)
         if (setup := decision.setup) is None:
-            if isinstance(decision.errors[-1], Waiting) and deployment.deployment_of(obj, view):
-                raise Invalid(decision.errors[-1])  # a Subnet was invalid when the controller started; core keeps what there is
+            if Problem.of(decision.errors[-1]).level is Level.WAITING and deployment.deployment_of(obj, view):
+                raise Invalid(NotYet(decision.errors[-1]))  # a Subnet was invalid when the controller started; core keeps what there is
             return
-        yield Annotations(key_of(GATEWAYS, obj), {APPLIED_SPEC: spec_as_json(setup.resolved_spec)})
+        yield keep_valid_spec(key_of(GATEWAYS, obj), setup.resolved_spec)
         made_by_kube_ovn = deployment.is_made_by_kube_ovn(obj, view)
         if made_by_kube_ovn:
             view.warn(statuses.MADE_BY_KUBE_OVN_NOTE.format(name=obj.deployment_name), "DeploymentExists")
@@ -108,7 +107,7 @@ class EgressGatewayPlugin(Plugin):
     @hookimpl
     def admission_warnings(self, obj: Object, view: View) -> Iterable[str]:
         errors = decide(obj, view, self.cluster).messages if isinstance(obj, VpcEgressGateway) else ()
-        return [message if isinstance(message, NotYet) else Wrong(message) for message in errors]
+        return map(Problem.of, errors)
 
     @hookimpl
     def explain(self, obj: Object, view: View) -> Iterable[str]:

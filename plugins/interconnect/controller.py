@@ -20,8 +20,8 @@ import structlog
 
 from ovnloom.plugins.interconnect import leaving, model, shared
 from ovnloom.plugins.interconnect.link import Link, LocalOvn, remote_of
-from ovnloom.plugins.interconnect.model import CONFIG_MAPS, CONFIG_NAME, SECRET_NAME, STATUS_KEY, STATUS_NAME, ConfigMap, Membership, Status
-from ovnloom.sdk import Object
+from ovnloom.plugins.interconnect.model import CONFIG_NAME, SECRET_NAME, STATUS_KEY, STATUS_NAME, Membership, Status
+from ovnloom.sdk import CONFIG_MAPS, ConfigMap, Object
 from ovnloom.sdk.commands import configure_log, run_until_signal
 from ovnloom.sdk.kubernetes import ApiError, Cache, Client, Kind, Reflector
 from ovnloom.sdk.ovn import Tls

@@ -9,7 +9,7 @@ from typing import NamedTuple
 
 import msgspec
 
-from ovnloom.sdk import Fields, Kind, Object, net, shown
+from ovnloom.sdk import ConfigMap, Fields, Kind, Object, net, shown
 
 CONFIG_NAME, STATUS_NAME, SECRET_NAME = "ovn-ic-config", "ovn-ic-status", "ovn-ic-tls"
 SECRET_LABELS = {"app.kubernetes.io/managed-by": "ovn-ic-controller"}  # a Secret with these is deleted with the plugin
@@ -20,10 +20,6 @@ MAX_GATEWAYS = 16
 ZONE_NAME = re.compile(r"[A-Za-z0-9]([-A-Za-z0-9_]{0,61}[A-Za-z0-9])?")  # no dot: the ports of Pods have one
 _DNS_NAME = re.compile(r"[a-z0-9]([-a-z0-9.]{0,251}[a-z0-9])?")
 _DNS_LABEL = re.compile(r"[a-z0-9]([-a-z0-9]{0,61}[a-z0-9])?")
-
-
-class ConfigMap(Object):
-    data: dict[str, str] = {}
 
 
 class StaticRoute(Fields):
@@ -48,7 +44,6 @@ class Vpc(Object):
     spec: VpcSpec = msgspec.field(default_factory=VpcSpec)
 
 
-CONFIG_MAPS: Kind[ConfigMap] = Kind("", "v1", "configmaps", "ConfigMap", ConfigMap)
 VPCS: Kind[Vpc] = Kind("kubeovn.io", "v1", "vpcs", "Vpc", Vpc, namespaced=False)
 
 

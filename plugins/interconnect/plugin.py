@@ -7,14 +7,16 @@ from dataclasses import replace
 
 from ovnloom.plugins.interconnect import model, routes, rows
 from ovnloom.plugins.interconnect.commands import Commands
-from ovnloom.plugins.interconnect.model import CONFIG_MAPS, CONFIG_NAME, STATUS_NAME, VPCS, Config, ConfigMap, Status
+from ovnloom.plugins.interconnect.model import CONFIG_NAME, STATUS_NAME, VPCS, Config, Status
 from ovnloom.plugins.interconnect.settings import InterconnectConfig
 from ovnloom.sdk import (
     CONDITIONED_NODES,
+    CONFIG_MAPS,
     NODES,
     PODS,
     SUBNETS,
     Annotations,
+    ConfigMap,
     Contribution,
     Invalid,
     Kind,

@@ -12,14 +12,13 @@ from typing import NamedTuple
 from ovnloom.plugins.nat.rules import RULES, OvnSnatRule, R, RouterLBRule, Rule, kind_and_name, kind_of, last_applied
 from ovnloom.plugins.nat.targets import (
     ExternalAddress,
-    MissingDependency,
     Target,
     check_connected,
     check_permitted,
     external_address_of,
     target_of,
 )
-from ovnloom.sdk import ClusterConfig, Invalid, Key, Kind, View, field_errors, key_of, net, older_first
+from ovnloom.sdk import ClusterConfig, Invalid, Key, Kind, Level, View, field_errors, key_of, net, older_first
 
 MAX_CLAIM_CHAIN = 3  # of a chain of rules, each waiting for a claim that the next one gives up
 
@@ -55,7 +54,9 @@ class Conflict(Invalid):
 def decide(rule: R, view: View, cluster: ClusterConfig) -> Decision:
     """Evaluates the ``spec`` of *rule*, or its last valid one if that fails."""
     if is_switched_off(rule):
-        return Decision(None, MissingDependency("spec.ovnEip: is empty, so the rule is switched off; name an OvnEip", reason="NoOvnEip"))
+        return Decision(
+            None, Invalid("spec.ovnEip: is empty, so the rule is switched off; name an OvnEip", reason="NoOvnEip", level=Level.WAITING)
+        )
     try:
         return Decision(_translate_and_check(rule, view, cluster))
     except Invalid as refusal:

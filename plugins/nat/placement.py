@@ -10,20 +10,12 @@ from ovnloom.plugins.nat.decision import Translation, with_same_target
 from ovnloom.plugins.nat.model import ROUTER_PORT
 from ovnloom.plugins.nat.rules import CENTRALIZED, DISTRIBUTED, OVN_DNAT_RULES, OvnFip, kind_and_name, labels_of
 from ovnloom.plugins.nat.switch_lb_rules import on_router
-from ovnloom.sdk import NODES, PODS, ClusterConfig, Kind, Object, Pod, View
+from ovnloom.sdk import CONFIG_MAPS, NODES, PODS, ClusterConfig, Pod, View
 from ovnloom.sdk.names import ASSIGNED_IPS, LOGICAL_ROUTER
 from ovnloom.sdk.services import SERVICES
 from ovnloom.sdk.uplinks import provider_network, why_node_is_cut_off
 
-
-class GatewayConfigMap(Object):
-    """The ConfigMap of Kube-OVN that says how the default Vpc leaves the cluster."""
-
-    data: dict[str, str] = {}
-
-
 GATEWAY_CONFIG = "ovn-external-gw-config"
-CONFIG_MAPS: Kind[GatewayConfigMap] = Kind("", "v1", "configmaps", "ConfigMap", GatewayConfigMap)
 BALANCED_SERVICES = replace(
     SERVICES, indexes={"on a router, in": lambda one: [one.metadata.namespace] if ASSIGNED_IPS in one.metadata.annotations else []}
 )

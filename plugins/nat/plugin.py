@@ -9,7 +9,7 @@ from ovnloom.plugins.nat import eips, explain, leaks, load_balancer, node_gatewa
 from ovnloom.plugins.nat.decision import Conflict, Translation, decide, is_switched_off, rules_of
 from ovnloom.plugins.nat.limits import forwarded_ports, overriding_fips
 from ovnloom.plugins.nat.model import OVN_EIPS, OvnEip
-from ovnloom.plugins.nat.placement import BALANCED_SERVICES, CONFIG_MAPS, GATEWAY_CONFIG, placement_of
+from ovnloom.plugins.nat.placement import BALANCED_SERVICES, GATEWAY_CONFIG, placement_of
 from ovnloom.plugins.nat.pods import EIP, SNAT
 from ovnloom.plugins.nat.routing import GATEWAYS
 from ovnloom.plugins.nat.rules import (
@@ -21,15 +21,14 @@ from ovnloom.plugins.nat.rules import (
     kind_and_name,
     kind_of,
     last_applied,
-    spec_as_json,
 )
 from ovnloom.plugins.nat.switch_lb_rules import SWITCH_LB_RULES
-from ovnloom.plugins.nat.targets import VIPS, MissingDependency, used_before_deletion
+from ovnloom.plugins.nat.targets import VIPS, used_before_deletion
 from ovnloom.sdk import (
+    CONFIG_MAPS,
     IPS,
     PODS,
     AddressRequest,
-    Annotations,
     Arrival,
     Contribution,
     Finalizer,
@@ -37,21 +36,21 @@ from ovnloom.sdk import (
     Kind,
     Labels,
     Node,
-    NotYet,
     Object,
     Plugin,
     Pod,
+    Problem,
     View,
     Vpc,
     Warn,
-    Wrong,
     hookimpl,
     ip_object,
+    keep_valid_spec,
     key_of,
     with_recorded_addresses,
 )
 from ovnloom.sdk.forwarded import NODES_BY_DATAPATH, PEERED_VPCS, SUBNETS_BY_BALANCING, notes
-from ovnloom.sdk.names import ANNOTATION, APPLIED_SPEC
+from ovnloom.sdk.names import ANNOTATION
 from ovnloom.sdk.routes import ROUTED_VPCS
 from ovnloom.sdk.uplinks import VLANS
 
@@ -125,8 +124,7 @@ class NatPlugin(Plugin):
     @hookimpl
     def admission_warnings(self, obj: Object, view: View) -> Iterable[str]:
         if isinstance(obj, Rule) and (error := decide(obj, view, self.cluster).error):
-            is_temporary = isinstance(error, MissingDependency) or isinstance(error.message, NotYet)
-            yield str(error) if is_temporary else Wrong(str(error))
+            yield Problem.of(error)
         if isinstance(obj, Pod):
             yield from pods.invalid_annotations(obj)
 
@@ -162,14 +160,14 @@ class NatPlugin(Plugin):
     def _rule(self, rule: Rule, view: View) -> Iterator[Contribution]:
         view.get_referenced(OVN_EIPS, rule.eip, rule)  # waits if the cache of OvnEips is older than the rule
         translation, error = decide(rule, view, self.cluster)
-        if error and not isinstance(error, MissingDependency) and not pods.awaits_eip(rule, view, self.cluster):
-            view.warn(str(error), error.reason if error.reason != "Invalid" else kind_of(rule).invalid_reason)
+        if error and not pods.awaits_eip(rule, view, self.cluster):
+            view.warn(Problem.of(error, kind_of(rule).invalid_reason))
         if isinstance(error, Conflict):
             view.warn(f"{kind_and_name(rule)} conflicts with this rule: {error}", error.reason, about=error.winner)
         key = key_of(kind_of(rule), rule)
         last_valid = rule if (translation and not error) or is_switched_off(rule) else last_applied(rule)
         if last_valid:
-            yield Annotations(key, {APPLIED_SPEC: spec_as_json(last_valid)})
+            yield keep_valid_spec(key, last_valid.spec)  # type: ignore[attr-defined]  # subclasses have it
         yield Labels(key, {EIP_V4_IP: (translation.external.lease.v4 or None) if translation else None})
         if translation:
             yield from self._translating(translation, view)

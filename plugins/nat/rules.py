@@ -9,8 +9,7 @@ from typing import Annotated, Final, TypeVar
 import msgspec
 from msgspec.structs import replace
 
-from ovnloom.sdk import Conditions, Crd, Field, Fields, Kind, Object, formats, net
-from ovnloom.sdk.names import APPLIED_SPEC
+from ovnloom.sdk import Conditions, Crd, Field, Fields, Kind, Object, formats, last_valid_spec, net
 
 DISTRIBUTED, CENTRALIZED = "distributed", "centralized"
 VIP = "vip"
@@ -253,21 +252,13 @@ R = TypeVar("R", bound=Rule)
 
 def last_applied(rule: R) -> R | None:
     """*rule* with its last valid ``spec``; ``None`` if it has never been valid."""
-    text = rule.metadata.annotations.get(APPLIED_SPEC)
-    with suppress(msgspec.DecodeError, RecursionError):  # somebody else wrote it
-        return replace(rule, spec=msgspec.json.decode(text, type=type(rule.spec))) if text else None  # type: ignore[attr-defined]
-    return None
-
-
-def spec_as_json(rule: Rule) -> str:
-    """``spec`` for the annotation ``APPLIED_SPEC``."""
-    fields = msgspec.to_builtins(rule.spec)  # type: ignore[attr-defined]  # subclasses have it
-    return msgspec.json.encode({name: value for name, value in fields.items() if value}).decode()
+    spec = last_valid_spec(rule, type(rule.spec))  # type: ignore[attr-defined]  # subclasses have it
+    return replace(rule, spec=spec) if spec else None
 
 
 def _versions(rule: R) -> list[R]:
     """*rule* with its current ``spec``, and with its last valid one."""
-    previous = last_applied(rule) if APPLIED_SPEC in rule.metadata.annotations else None
+    previous = last_applied(rule)
     return [rule, previous] if previous else [rule]
 
 

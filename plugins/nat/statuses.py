@@ -11,7 +11,7 @@ from ovnloom.plugins.nat.model import OVN_EIPS, OvnEip
 from ovnloom.plugins.nat.node_gateways import why_not_ready
 from ovnloom.plugins.nat.placement import Placement, placement_of
 from ovnloom.plugins.nat.rules import RULES, OvnDnatRule, OvnFip, OvnSnatRule, RouterLBRule, Rule, kind_and_name, kind_of
-from ovnloom.sdk import ClusterConfig, View, condition, key_of, older_first
+from ovnloom.sdk import ClusterConfig, Problem, View, condition, key_of, older_first
 
 USAGE_BY_KIND = {OvnDnatRule: "dnat", OvnFip: "fip", OvnSnatRule: "snat", RouterLBRule: "lb"}
 MAX_NAMES_SHOWN = 3  # rules in a message
@@ -70,7 +70,7 @@ def of_rule(rule: Rule, view: View, cluster: ClusterConfig) -> Mapping[str, obje
         )
     if translation and not error:
         message = ". ".join(limits_of(translation, view, cluster))
-    reason = error.reason if error and error.reason != "Invalid" else kind.invalid_reason if error else kind.ready_reason
+    reason = Problem.of(error, kind.invalid_reason).reason if error else kind.ready_reason
     if isinstance(rule, RouterLBRule):
         balancer = translation.rule if translation else None
         return {**_load_balancer_status(balancer), "conditions": [condition("Ready", error is None, reason, message)]}

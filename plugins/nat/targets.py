@@ -10,7 +10,23 @@ from ovnloom.plugins.nat.model import OVN_EIPS, SWITCH_PORT, OvnEip
 from ovnloom.plugins.nat.routing import routing_of
 from ovnloom.plugins.nat.rules import VIP, OvnDnatRule, OvnFip, OvnSnatRule, RouterLBRule, Rule, last_applied, parse_block
 from ovnloom.plugins.nat.switch_lb_rules import SwitchLbRule, serving
-from ovnloom.sdk import IPS, SUBNETS, AddressLease, ClusterConfig, Fields, Invalid, Kind, NotYet, Object, Subnet, View, net, shown, tenants
+from ovnloom.sdk import (
+    IPS,
+    SUBNETS,
+    AddressLease,
+    ClusterConfig,
+    Fields,
+    Invalid,
+    Kind,
+    Level,
+    NotYet,
+    Object,
+    Subnet,
+    View,
+    net,
+    shown,
+    tenants,
+)
 from ovnloom.sdk.names import pod_port, port_without_pod
 
 VM_VIP_TYPE, BALANCED_VIP_TYPE = "kube_host_vm_vip", "switch_lb_vip"
@@ -28,10 +44,6 @@ class Vip(Object):
 
 
 VIPS: Kind[Vip] = Kind("kubeovn.io", "v1", "vips", "Vip", Vip, namespaced=False, optional=True)
-
-
-class MissingDependency(Invalid):
-    """Not a mistake of the author: something that the rule needs is missing for now. The rule takes effect when it appears."""
 
 
 class ExternalAddress(NamedTuple):
@@ -70,7 +82,7 @@ def external_address_of(rule: Rule, view: View, cluster: ClusterConfig) -> Exter
     lease = lease_of(eip, view, cluster)
     subnet = view.applied_subnet(lease.subnet) if lease else None
     if lease is None or subnet is None:
-        raise MissingDependency(f"spec.ovnEip: OvnEip {name} has no address yet; check its conditions")
+        raise Invalid(f"spec.ovnEip: OvnEip {name} has no address yet; check its conditions", level=Level.WAITING)
     return ExternalAddress(eip, lease, subnet)
 
 
@@ -123,7 +135,7 @@ def _with_switch_rules(target: Target, rule: OvnFip | OvnDnatRule, view: View) -
         found = tuple(one for one in found if any(map(rule.forwards_to, one.spec.ports)))[:1]
         what = f"port {rule.spec.internal_port}/{rule.protocol} of {what}"
     if not found:
-        raise MissingDependency(f"spec: no SwitchLBRule serves {what}; the rule works when one does")
+        raise Invalid(f"spec: no SwitchLBRule serves {what}; the rule works when one does", level=Level.WAITING)
     return target._replace(switch_rules=found)
 
 
@@ -136,10 +148,10 @@ def _port_target(name: str, ip_type: str, vpc: str, view: View, cluster: Cluster
         port = pod_port(vip.spec.namespace, name) if vip and of_virtual_machine else port_without_pod("vip", name)
     lease = view.lease(port)
     if lease is None:
-        raise MissingDependency(f"spec.ipName: there is no {described}; the rule works when there is one")
+        raise Invalid(f"spec.ipName: there is no {described}; the rule works when there is one", level=Level.WAITING)
     subnet = view.applied_subnet(lease.subnet)
     if subnet is None:
-        raise MissingDependency(f"spec.ipName: Subnet {lease.subnet} of {described} is not ready")
+        raise Invalid(f"spec.ipName: Subnet {lease.subnet} of {described} is not ready", level=Level.WAITING)
     actual_vpc = subnet.spec.vpc or cluster.router
     if lease.subnet == cluster.node_switch or not subnet.on_router:
         raise Invalid(f"spec.ipName: {described} is in Subnet {lease.subnet}, and its gateway is not a Vpc's router; name a Pod of a Vpc")
@@ -193,15 +205,15 @@ def _subnets_with(text: str, vpc: str, view: View) -> list[Subnet]:
 
 
 def check_connected(target: Target, external: ExternalAddress, view: View) -> None:
-    """Raises ``MissingDependency`` unless the router has a port in the external Subnet, and a gateway node for it."""
+    """Raises ``Invalid`` unless the router has a port in the external Subnet, and a gateway node for it."""
     name = external.subnet.metadata.name
     port = view.vpc_ports(target.vpc, name)[0]
     lease, ip = view.lease(port), view.get(IPS, port)
     if lease is None or lease.subnet != name:
         fix = f"set spec.enableExternal: true there, and list {name} in spec.extraExternalSubnets unless it is the default external Subnet"
-        raise MissingDependency(f"Vpc {target.vpc} has no port in Subnet {name} of OvnEip {external.eip.metadata.name}; {fix}")
+        raise Invalid(f"Vpc {target.vpc} has no port in Subnet {name} of OvnEip {external.eip.metadata.name}; {fix}", level=Level.WAITING)
     if ip and not ip.spec.node_name:
-        raise MissingDependency(f"no node is the gateway of Vpc {target.vpc} in Subnet {name}; check the conditions of the Vpc")
+        raise Invalid(f"no node is the gateway of Vpc {target.vpc} in Subnet {name}; check the conditions of the Vpc", level=Level.WAITING)
 
 
 def check_permitted(target: Target, external: ExternalAddress, view: View, cluster: ClusterConfig) -> None:

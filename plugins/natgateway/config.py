@@ -6,7 +6,7 @@ import re
 from collections.abc import Iterable, Iterator, Mapping
 from typing import NamedTuple
 
-from ovnloom.sdk import Invalid, Kind, NotYet, Object, View, Warn, shown
+from ovnloom.sdk import CONFIG_MAPS, ConfigMap, Invalid, NotYet, View, Warn, shown
 
 SETTINGS_MAP, ENABLE_MAP = "ovn-vpc-nat-config", "ovn-vpc-nat-gw-config"
 ENABLED_KEY, SELECTOR_KEY, PREFIX_KEY = "enable-vpc-nat-gw", "nodeSelector", "natGwNamePrefix"
@@ -18,13 +18,6 @@ _PREFIX = re.compile(r"[a-z0-9]([-a-z0-9]{0,28}[a-z0-9])?")
 _WORD = r"[A-Za-z0-9](?:[-A-Za-z0-9_.]{0,61}[A-Za-z0-9])?"
 LABEL_KEY = rf"(?:[a-z0-9][-a-z0-9.]{{0,252}}/)?{_WORD}"
 _LABEL = re.compile(rf"""\s*({LABEL_KEY})\s*:\s*(["']?)((?:{_WORD})?)\2\s*""")
-
-
-class ConfigMap(Object):
-    data: dict[str, str] = {}
-
-
-CONFIG_MAPS: Kind[ConfigMap] = Kind("", "v1", "configmaps", "ConfigMap", ConfigMap)
 
 
 class Config(NamedTuple):

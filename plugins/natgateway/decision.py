@@ -16,11 +16,7 @@ from ovnloom.plugins.natgateway.rules import (
     kind_of,
     requested,
 )
-from ovnloom.sdk import Invalid, NotYet, View, field_errors, key_of, older_first, shown
-
-
-class Waiting(Invalid):
-    """The EIP has no address or no gateway yet. Its own author is told why."""
+from ovnloom.sdk import Invalid, Level, NotYet, View, field_errors, key_of, older_first, shown
 
 
 class Conflict(Invalid):
@@ -40,7 +36,7 @@ class Decision(NamedTuple):
 
 def decide(rule: Rule, view: View) -> Decision:
     if rule.metadata.deletion_timestamp:
-        return Decision(None, Waiting("it is being deleted", reason="Deleting"))
+        return Decision(None, Invalid("it is being deleted", reason="Deleting", level=Level.WAITING))
     try:
         wanted = _wanted(rule, view)
         _check_claims(rule, wanted, view)
@@ -67,7 +63,7 @@ def _with_eip(rule: Rule, mapping: NatMapping, view: View) -> NatMapping:
     if eip.metadata.deletion_timestamp and not (previous and previous.eip == name):
         raise Invalid(NotYet(f"spec.eip: IptablesEIP {name} is being deleted; name another"))
     if not eip.addresses or not eip.gateway:
-        raise Waiting(NotYet(f"spec.eip: IptablesEIP {name} is on no gateway yet; see its conditions"), reason="EipNotReady")
+        raise Invalid(f"spec.eip: IptablesEIP {name} is on no gateway yet; see its conditions", reason="EipNotReady", level=Level.WAITING)
     by_family = {family_of(address): address for address in eip.addresses}
     for internal in mapping.internal:
         if family_of(internal) not in by_family:

@@ -3,14 +3,11 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
-from functools import lru_cache
 from typing import NamedTuple
 
-import msgspec
 from msgspec.structs import replace
 
 from ovnloom.plugins.natgateway import bgp, config, external, pod_fields
-from ovnloom.plugins.natgateway.external import ExternalLink
 from ovnloom.plugins.natgateway.model import GATEWAYS, Bfd, GatewaySpec, VpcNatGateway, addresses_in, block_of, family_of
 from ovnloom.sdk import (
     IPS,
@@ -22,9 +19,11 @@ from ovnloom.sdk import (
     Fields,
     Invalid,
     NotYet,
+    Problem,
     Subnet,
     View,
     field_errors,
+    last_valid_spec,
     net,
     recorded_ip_object,
     shown,
@@ -33,7 +32,6 @@ from ovnloom.sdk import (
 )
 from ovnloom.sdk.names import (
     APPLIED_CIDR,
-    APPLIED_SPEC,
     DEFAULT_PROVIDER,
     NO_ATTACHMENT,
     in_ovn,
@@ -41,6 +39,7 @@ from ovnloom.sdk.names import (
     port_without_pod,
     truncate_with_hash,
 )
+from ovnloom.sdk.uplinks import ExternalLink
 
 LONGEST_NAME = 52  # of a StatefulSet: name and revision hash together must fit into a label of its Pods
 VIA_VPC_ROUTER = ("", "gateway")  # next hops that stand for the Vpc's router
@@ -93,7 +92,7 @@ def resolve(obj: VpcNatGateway, view: View, cluster: ClusterConfig) -> Resolved:
         return Resolved(None, [], disabled=not settings.enabled)
     spec = obj.completed(cluster.namespace)
     errors = [*field_errors(GATEWAYS, obj)] or [*_problems(spec, view, cluster), *settings.errors]
-    applied = _last_valid(obj.metadata.annotations.get(APPLIED_SPEC, ""))
+    applied = last_valid_spec(obj, AppliedSpec)
     if applied and not errors:
         errors = [*_lan_ip_conflicts(obj, spec, applied, view)]
     if not errors:
@@ -125,16 +124,8 @@ def _applied_subnet(name: str, view: View) -> Subnet | None:
 
 def applied_spec(obj: VpcNatGateway) -> GatewaySpec | None:
     """The ``spec`` that the gateway's Pods were last made from, with its Namespace filled in; ``None`` if it has no Pods."""
-    applied = _last_valid(obj.metadata.annotations.get(APPLIED_SPEC, ""))
+    applied = last_valid_spec(obj, AppliedSpec)
     return applied.spec if applied else None
-
-
-@lru_cache(256)
-def _last_valid(text: str) -> AppliedSpec | None:
-    try:
-        return msgspec.json.decode(text, type=AppliedSpec)
-    except (msgspec.DecodeError, RecursionError):
-        return None
 
 
 def lan_request(gateway: Gateway, view: View) -> AddressRequest:
@@ -233,7 +224,7 @@ def _external_problems(spec: GatewaySpec, lan: Subnet, outside: Subnet, view: Vi
         if not external.link_to(outside, view).nic and spec.no_default_eip:
             yield f"spec.noDefaultEIP: only a plain macvlan works without an address; leave it out for Subnet {outside.metadata.name}"
     except Invalid as invalid:
-        yield type(invalid.message)(f"spec.externalSubnets: {invalid}")
+        yield Problem(f"spec.externalSubnets: {invalid}", Problem.of(invalid).level)
     names = f"Subnets {outside.metadata.name} and {lan.metadata.name}"
     if any(block.overlaps(other) for block in lan.blocks for other in outside.blocks):
         yield f"spec.externalSubnets: {names} overlap; choose Subnets with different blocks"

@@ -5,11 +5,8 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import replace
 
-import msgspec
-
 from ovnloom.plugins.natgateway import config, eips, explain, gateways, pod_configs, qos, replicas, replies, rows, statuses, workload
-from ovnloom.plugins.natgateway.config import CONFIG_MAPS, ConfigMap
-from ovnloom.plugins.natgateway.decision import Conflict, Waiting, decide
+from ovnloom.plugins.natgateway.decision import Conflict, decide
 from ovnloom.plugins.natgateway.model import (
     ACTIVE_POD,
     BGP,
@@ -27,6 +24,7 @@ from ovnloom.plugins.natgateway.rules import RULES, IptablesSnatRule, NatMapping
 from ovnloom.plugins.natgateway.settings import NatGatewayConfig
 from ovnloom.sdk import (
     CONDITIONED_NODES,
+    CONFIG_MAPS,
     IPS,
     NAMESPACES,
     NETWORK_ATTACHMENT_DEFINITIONS,
@@ -35,6 +33,7 @@ from ovnloom.sdk import (
     AddressRequest,
     Annotations,
     Arrival,
+    ConfigMap,
     Contribution,
     Finalizer,
     Hop,
@@ -42,16 +41,16 @@ from ovnloom.sdk import (
     Key,
     Kind,
     Labels,
-    NotYet,
     Object,
     Plugin,
     Pod,
+    Problem,
     SpecDefault,
     View,
     Warn,
-    Wrong,
     hookimpl,
     ip_object,
+    keep_valid_spec,
     key_of,
     net,
 )
@@ -145,7 +144,7 @@ class NatGatewayPlugin(Plugin):
             yield from self._without_route(obj, mapping, view) if mapping and not error else ()
         if isinstance(obj, VpcNatGateway | IptablesEIP) and (error := qos.bound_policy(obj, obj.spec.qos_policy, view)[1]):
             errors = [*errors, error.message]
-        yield from (str(message) if isinstance(message, NotYet) else Wrong(message) for message in errors)
+        yield from map(Problem.of, errors)
 
     @hookimpl
     def validate_deletion(self, obj: Object, view: View) -> Iterable[str]:
@@ -188,7 +187,8 @@ class NatGatewayPlugin(Plugin):
             view.warn(message, "NoEffect")
         policy = self._policy(obj, spec.qos_policy, view)
         yield _labels(key, {"vpc": spec.vpc, "subnet": spec.subnet, "qos": policy})
-        yield Annotations(key, {APPLIED_SPEC: msgspec.json.encode(gateway.applied).decode(), ACTIVE_POD: pods[0].name if pods else None})
+        yield keep_valid_spec(key, gateway.applied)
+        yield Annotations(key, {ACTIVE_POD: pods[0].name if pods else None})
         if foreign := workload.foreign_kind(gateway, view):
             name = f"{foreign.kind} {spec.namespace}/{gateway.applied.workload_name}"
             view.warn(f"{name} is not ovnloom's and stays as it is; delete it, and ovnloom makes its own", "WorkloadExists")
@@ -236,8 +236,8 @@ class NatGatewayPlugin(Plugin):
         kind = kind_of(rule)
         view.get_referenced(EIPS, rule.spec.eip, rule)  # waits if the cache of EIPs is older than the rule
         mapping, error = decide(rule, view)
-        if error and not isinstance(error, Waiting):
-            _warn(error, kind.invalid_reason, view)
+        if error:
+            view.warn(Problem.of(error, kind.invalid_reason))
         if isinstance(error, Conflict):
             view.warn(f"{kind_and_name(rule)} conflicts with this rule: {error}", error.reason, about=error.holder)
         if mapping:
@@ -274,12 +274,8 @@ class NatGatewayPlugin(Plugin):
             view.get_referenced(QOS_POLICIES, wanted, user)
         policy, error = qos.bound_policy(user, wanted, view)
         if error and error.reason != qos.NOT_READY:
-            _warn(error, "QoSPolicyRefused", view)
+            view.warn(Problem.of(error, "QoSPolicyRefused"))
         return policy
-
-
-def _warn(error: Invalid, usual_reason: str, view: View) -> None:
-    view.warn(str(error), usual_reason if error.reason == "Invalid" else error.reason)
 
 
 def _labels(key: Key, values: Mapping[str, str]) -> Labels:

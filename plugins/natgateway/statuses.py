@@ -15,7 +15,7 @@ from ovnloom.plugins.natgateway.model import EIPS, GATEWAYS, QOS_POLICIES, READY
 from ovnloom.plugins.natgateway.pod_configs import eip_entry, rule_entry
 from ovnloom.plugins.natgateway.replicas import Replica, replicas_of
 from ovnloom.plugins.natgateway.rules import IptablesSnatRule, Rule, as_status, kind_of
-from ovnloom.sdk import PODS, ClusterConfig, Invalid, Key, Kind, View, condition, config_of, key_of, net
+from ovnloom.sdk import PODS, ClusterConfig, Invalid, Key, Kind, Problem, View, condition, config_of, key_of, net
 from ovnloom.sdk.routes import ROUTED_VPCS, external_subnets, untranslated_note
 
 
@@ -150,7 +150,7 @@ def _why_not_applied(gateway_name: str, entry_name: str, entry: object, view: Vi
 
 def _readiness(kind: Kind[Any], key: Key, problem: Invalid | None, view: View, note: str = "") -> dict[str, object]:
     if problem:
-        reason, message = kind.invalid_reason if problem.reason == "Invalid" else problem.reason, str(problem)
+        reason, message = Problem.of(problem, kind.invalid_reason).reason, str(problem)
     else:
         reason, message = READY_REASON, "; ".join(filter(None, (note, *view.warnings_of(key))))
     return {"ready": not problem and not any(view.errors_of(key)), "conditions": [condition("Ready", not problem, reason, message)]}

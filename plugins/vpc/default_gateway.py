@@ -9,8 +9,22 @@ from __future__ import annotations
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from typing import NamedTuple
 
-from ovnloom.plugins.vpc.model import CONFIG_MAPS, PROVIDER_NETWORKS, VLANS, ConfigMap, Vpc
-from ovnloom.sdk import CONDITIONED_NODES, SUBNETS, ClusterConfig, Key, Kind, ManagedObject, Object, View, Warn, net, shown
+from ovnloom.plugins.vpc.model import PROVIDER_NETWORKS, VLANS, Vpc
+from ovnloom.sdk import (
+    CONDITIONED_NODES,
+    CONFIG_MAPS,
+    SUBNETS,
+    ClusterConfig,
+    ConfigMap,
+    Key,
+    Kind,
+    ManagedObject,
+    Object,
+    View,
+    Warn,
+    net,
+    shown,
+)
 from ovnloom.sdk.names import MANAGED_BY
 
 CONFIG_MAP_NAME = "ovn-external-gw-config"

@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
-from ovnloom.plugins.vpc.model import CONFIG_MAPS, VPCS
-from ovnloom.sdk import IGNORE, FieldRule, FieldRules
+from ovnloom.plugins.vpc.model import VPCS
+from ovnloom.sdk import CONFIG_MAPS, IGNORE, FieldRule, FieldRules
 from ovnloom.sdk.names import ANNOTATION
 
 FIELDS: FieldRules = {

@@ -213,14 +213,6 @@ PROVIDER_NETWORKS: Kind[Object] = Kind("kubeovn.io", "v1", "provider-networks", 
 OVN_EIPS: Kind[OvnEip] = Kind("kubeovn.io", "v1", "ovn-eips", "OvnEip", OvnEip, namespaced=False, optional=True)
 
 
-class ConfigMap(Object):
-    """A ConfigMap of Kube-OVN that turns a feature on."""
-
-    data: dict[str, str] = {}
-
-
-CONFIG_MAPS: Kind[ConfigMap] = Kind("", "v1", "configmaps", "ConfigMap", ConfigMap)
-
 UNMANAGED_ROUTER_LABEL = ANNOTATION + "vpc_external"
 SYMMETRIC_REPLY = "ecmp_symmetric_reply"
 ECMP_MODES = ("", "normal", "ecmp", SYMMETRIC_REPLY)

@@ -9,13 +9,15 @@ from ovnloom.plugins.vpc import bfd, default_gateway, explain, external, model, 
 from ovnloom.plugins.vpc.external import ExternalPort
 from ovnloom.plugins.vpc.fields import FIELDS
 from ovnloom.plugins.vpc.ineffective import ineffective_fields, overruled_drops
-from ovnloom.plugins.vpc.model import CONFIG_MAPS, OVN_EIPS, PROVIDER_NETWORKS, VLANS, VPCS, ConfigMap, Vpc
+from ovnloom.plugins.vpc.model import OVN_EIPS, PROVIDER_NETWORKS, VLANS, VPCS, Vpc
 from ovnloom.sdk import (
     CONDITIONED_NODES,
+    CONFIG_MAPS,
     IPS,
     SUBNETS,
     AddressRequest,
     Cluster,
+    ConfigMap,
     Contribution,
     Finalizer,
     Invalid,

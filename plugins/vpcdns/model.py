@@ -72,10 +72,6 @@ VPC_DNSES: Kind[VpcDns] = Kind(
 )
 
 
-class ConfigMap(Object):
-    data: dict[str, str] = {}
-
-
 class ServiceSpec(Fields):
     cluster_ips: tuple[str, ...] = msgspec.field(default=(), name="clusterIPs")
 
@@ -97,7 +93,6 @@ class SwitchLbRule(Object):
     spec: SwitchLbRuleSpec = SwitchLbRuleSpec()
 
 
-CONFIG_MAPS: Kind[ConfigMap] = Kind("", "v1", "configmaps", "ConfigMap", ConfigMap)
 SERVICES: Kind[Service] = Kind("", "v1", "services", "Service", Service, indexes={"cluster ip": lambda service: service.addresses})
 SWITCH_LB_RULES: Kind[SwitchLbRule] = Kind(
     "kubeovn.io", "v1", "switch-lb-rules", "SwitchLBRule", SwitchLbRule, namespaced=False, optional=True

@@ -8,13 +8,15 @@ from dataclasses import replace
 from ovnloom.plugins.vpcdns import corefile, deployment, shared_settings
 from ovnloom.plugins.vpcdns.corefile import Corefile
 from ovnloom.plugins.vpcdns.deployment import DEPLOYMENTS, Server
-from ovnloom.plugins.vpcdns.model import CONFIG_MAPS, SERVICES, SWITCH_LB_RULES, VPC_DNSES, ConfigMap, VpcDns
+from ovnloom.plugins.vpcdns.model import SERVICES, SWITCH_LB_RULES, VPC_DNSES, VpcDns
 from ovnloom.plugins.vpcdns.settings import VpcDnsConfig
 from ovnloom.plugins.vpcdns.validate import active_server, problems, vips_in
 from ovnloom.sdk import (
+    CONFIG_MAPS,
     NAMESPACES,
     SUBNETS,
     VPCS,
+    ConfigMap,
     Contribution,
     Invalid,
     Kind,

@@ -5,8 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import NamedTuple
 
-from ovnloom.plugins.vpcdns.model import CONFIG_MAPS
-from ovnloom.sdk import ClusterConfig, View, Warn, net, shown
+from ovnloom.sdk import CONFIG_MAPS, ClusterConfig, View, Warn, net, shown
 
 CONFIG_MAP_NAME = "vpc-dns-config"
 ENABLED_KEY, VIP_KEY, IMAGE_KEY = "enable-vpc-dns", "coredns-vip", "coredns-image"

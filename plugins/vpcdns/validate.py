@@ -6,8 +6,8 @@ from collections.abc import Iterator
 
 from ovnloom.plugins.vpcdns import corefile, shared_settings
 from ovnloom.plugins.vpcdns.deployment import DEPLOYMENTS, belongs_to
-from ovnloom.plugins.vpcdns.model import CONFIG_MAPS, DEFAULT_COREFILE, SERVICES, VPC_DNSES, VpcDns
-from ovnloom.sdk import SUBNETS, ClusterConfig, NotYet, Subnet, View, field_errors, net, older_first, shown
+from ovnloom.plugins.vpcdns.model import DEFAULT_COREFILE, SERVICES, VPC_DNSES, VpcDns
+from ovnloom.sdk import CONFIG_MAPS, SUBNETS, ClusterConfig, NotYet, Subnet, View, field_errors, net, older_first, shown
 from ovnloom.sdk.names import in_ovn
 
 

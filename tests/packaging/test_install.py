@@ -29,7 +29,7 @@ from ovnloom.core.kube.kinds import SUBNETS
 from ovnloom.core.kube.names import annotation_for
 from ovnloom.core.process.admission import private_path
 from ovnloom.plugins.subnet.rows import ATTACHMENT_ANNOTATIONS
-from ovnloom.plugins.vpcdns.model import CONFIG_MAPS
+from ovnloom.sdk import CONFIG_MAPS
 from ovnloom.sdk.simulation.dry_run import merged
 from ovnloom.sdk.testing import cluster_with
 from ovnloom.sdk.workloads import DEPLOYMENTS, Deployment

@@ -15,13 +15,13 @@ from ovnloom.core.ovn.ops import Delete, Insert, Mutate, Ref, Update
 from ovnloom.plugins.gateway import dead_gateways
 from ovnloom.plugins.interconnect import link, shared
 from ovnloom.plugins.interconnect.agent import InterconnectAgent
-from ovnloom.plugins.interconnect.model import CONFIG_MAPS, Membership, RemotePort, Status
+from ovnloom.plugins.interconnect.model import Membership, RemotePort, Status
 from ovnloom.plugins.interconnect.plugin import InterconnectPlugin
 from ovnloom.plugins.interconnect.settings import InterconnectConfig
 from ovnloom.plugins.node.plugin import NodePlugin
 from ovnloom.plugins.subnet.plugin import SubnetPlugin
 from ovnloom.plugins.vpc.plugin import VpcPlugin
-from ovnloom.sdk import NODES, PODS, SUBNETS, ClusterConfig, net
+from ovnloom.sdk import CONFIG_MAPS, NODES, PODS, SUBNETS, ClusterConfig, net
 from ovnloom.sdk.names import CHASSIS, IC_GATEWAY_LABEL, REMOTE_TUNNELS
 from ovnloom.sdk.node import NftSet, OvsExternalId
 from ovnloom.sdk.testing import FakeCluster, cluster_with, node, pod

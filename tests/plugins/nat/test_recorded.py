@@ -16,10 +16,9 @@ import msgspec
 import pytest
 
 from ovnloom.plugins.nat.model import OVN_EIPS
-from ovnloom.plugins.nat.placement import CONFIG_MAPS
 from ovnloom.plugins.nat.rules import RULES
 from ovnloom.plugins.nat.targets import VIPS
-from ovnloom.sdk import NODES, PODS
+from ovnloom.sdk import CONFIG_MAPS, NODES, PODS
 from ovnloom.sdk.testing import FakeCluster, cluster_with
 
 FOLDER = Path(__file__).parents[2] / "vectors/scenes"

@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
-from ovnloom.plugins.vpc.model import CONFIG_MAPS, PROVIDER_NETWORKS
-from ovnloom.sdk import IPS, SUBNETS
+from ovnloom.plugins.vpc.model import PROVIDER_NETWORKS
+from ovnloom.sdk import CONFIG_MAPS, IPS, SUBNETS
 from ovnloom.sdk.names import report_key
 from ovnloom.sdk.testing import FakeCluster, cluster_with
 from tests.plugins.vpc.objects import Manifest, gateway, manifest, message, physical, status

@@ -8,8 +8,8 @@ import pytest
 
 from ovnloom.plugins.vpcdns.corefile import Corefile
 from ovnloom.plugins.vpcdns.deployment import DEPLOYMENTS
-from ovnloom.plugins.vpcdns.model import CONFIG_MAPS, SWITCH_LB_RULES, VPC_DNSES
-from ovnloom.sdk import PODS, SUBNETS
+from ovnloom.plugins.vpcdns.model import SWITCH_LB_RULES, VPC_DNSES
+from ovnloom.sdk import CONFIG_MAPS, PODS, SUBNETS
 from ovnloom.sdk.names import COREFILE, IP_ADDRESS
 from ovnloom.sdk.testing import FakeCluster, cluster_with, pod
 from tests.plugins.service.words import endpoint, members, piece, service, vips
