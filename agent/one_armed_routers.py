@@ -21,7 +21,7 @@ from ovnloom.agent.pod_network.reconciler import Reconciler
 from ovnloom.core.desired.host import BRIDGE, Address, OneArmedRouter, OvsPort, Sysctl
 from ovnloom.core.desired.pod_network import NextHop, NftChain, PodNetworkState, PodRoute, checked_answer
 from ovnloom.core.kube.names import VENDOR
-from ovnloom.sdk.host_rules import reflect_bfd
+from ovnloom.sdk.internal.host_rules import reflect_bfd
 
 log = structlog.get_logger()
 

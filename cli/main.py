@@ -16,7 +16,7 @@ from ovnloom.cli.late_certificates import read_late
 from ovnloom.cli.live import ConfigFile, Live, Nb, Output, Sb, TlsDir, certificates
 from ovnloom.cli.plugin_commands import PluginCommands, without_rich
 from ovnloom.core.base.errors import ConfigError
-from ovnloom.sdk.program import BindLocalIp, Kubeconfig, LogLevel, SecureServing, own_addresses, run_until_signal
+from ovnloom.sdk.internal.program import BindLocalIp, Kubeconfig, LogLevel, SecureServing, own_addresses, run_until_signal
 
 if TYPE_CHECKING:
     from collections.abc import Iterator

@@ -14,7 +14,7 @@ import typer
 from typer.core import TyperGroup
 
 from ovnloom.core.base.errors import ConfigError
-from ovnloom.sdk.program import commands_of
+from ovnloom.sdk.internal.program import commands_of
 
 
 class PluginCommands(TyperGroup):

@@ -42,7 +42,7 @@ from ovnloom.core.kube.names import (
     port_of,
 )
 from ovnloom.core.kube.resource import Object
-from ovnloom.sdk.pod_configs import config_of
+from ovnloom.sdk.internal.pod_configs import config_of
 
 if TYPE_CHECKING:
     from ovnloom.core.reading.view import View

@@ -66,13 +66,13 @@ from ovnloom.core.plugin_host.unsupported import IGNORE, REFUSE, SUPPORTED, Fiel
 from ovnloom.core.reading.contexts import Worker, WorkerContext
 from ovnloom.core.reading.objects import Stale
 from ovnloom.core.reading.view import View
-from ovnloom.sdk.config_maps import CONFIG_MAPS, ConfigMap
-from ovnloom.sdk.ip_objects import ip_object, recorded_ip_object, with_recorded_addresses
-from ovnloom.sdk.match import match_problems
+from ovnloom.sdk.internal.config_maps import CONFIG_MAPS, ConfigMap
+from ovnloom.sdk.internal.ip_objects import ip_object, recorded_ip_object, with_recorded_addresses
+from ovnloom.sdk.internal.match import match_problems
+from ovnloom.sdk.internal.pod_configs import ExtraInterface, config_of, interface_provider, is_forwarding, pod_config, why_no_pod_config
+from ovnloom.sdk.internal.valid_specs import keep_valid_spec, last_valid_spec
 from ovnloom.sdk.plugin import Plugin
-from ovnloom.sdk.pod_configs import ExtraInterface, config_of, interface_provider, is_forwarding, pod_config, why_no_pod_config
 from ovnloom.sdk.services import SERVICES, Service
-from ovnloom.sdk.valid_specs import keep_valid_spec, last_valid_spec
 
 __all__ = [
     "CONDITIONED_NODES",

@@ -548,3 +548,6 @@ def faults(rule: Rule, plugin: Installed) -> list[str]:
         return list(rule(plugin))
     except ConfigError as error:
         return error.problems
+
+
+__all__ = ["RULES", "Installed", "Rule", "faults", "installed"]

@@ -252,6 +252,7 @@ __all__ = [
     "vlan_pods",
 ]
 
+WRITTEN_KEYS, TEMPLATE_ANNOTATIONS = "ovnloom.io/written-keys", "ovnloom.io/template-annotations"  # only older packages write these
 keep_older_names(
     __name__,
     AWAITED="HELD_DELETIONS",
@@ -268,8 +269,6 @@ keep_older_names(
     ROUTERS="ovnloom.plugins.gateway.north_gateway.ROUTERS",
     EXTERNAL_IPS="ovnloom.plugins.service.permitted.EXTERNAL_IPS",
     ACTIVE_POD="ovnloom.plugins.natgateway.model.ACTIVE_POD",
-    WRITTEN_KEYS="ovnloom.plugins.natgateway.workload.WRITTEN_KEYS",
     MOUNTED_CONFIG="ovnloom.plugins.natgateway.workload.MOUNTED_CONFIG",
     MOUNTED_PASSWORD="ovnloom.plugins.natgateway.workload.MOUNTED_PASSWORD",
-    TEMPLATE_ANNOTATIONS="ovnloom.plugins.egressgateway.deployment.TEMPLATE_ANNOTATIONS",
 )

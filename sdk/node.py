@@ -37,7 +37,7 @@ from ovnloom.core.desired.pod_network import (
 )
 from ovnloom.core.kube.pod_config import InterfaceAddresses
 from ovnloom.core.reading.contexts import NodeContext, NodeWorker
-from ovnloom.sdk.host_rules import drop_tunnel_packets, reflect_bfd, routes_to_pods
+from ovnloom.sdk.internal.host_rules import drop_tunnel_packets, reflect_bfd, routes_to_pods
 
 __all__ = [
     "BRIDGE",

@@ -20,3 +20,6 @@ class Plugin(plugins.Plugin):
     """
 
     cluster_object = False
+
+
+__all__ = ["Plugin"]

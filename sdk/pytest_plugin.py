@@ -57,3 +57,6 @@ class Convention(pytest.Item):
 
     def reportinfo(self) -> tuple[Path, int | None, str]:
         return Path(self._plugin.name), None, f"{self._plugin.name}: {self.name}"
+
+
+__all__ = ["pytest_addoption", "pytest_collection_modifyitems"]

@@ -37,3 +37,6 @@ def documents(markdown: str) -> list[dict[str, Any]]:
     """The objects of Kubernetes in every YAML block."""
     found = [document for block in blocks(markdown, "yaml") for document in yaml.safe_load_all(block) if document]
     return [document for document in found if "kind" in document and "apiVersion" in document]
+
+
+__all__ = ["blocks", "code", "documents", "sections", "table"]

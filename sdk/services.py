@@ -45,3 +45,6 @@ class Service(Object):
 
 
 SERVICES: Kind[Service] = Kind("", "v1", "services", "Service", Service)
+
+
+__all__ = ["SERVICES", "Ingress", "LoadBalancerStatus", "Service", "ServicePort", "ServiceSpec", "ServiceStatus"]

@@ -47,8 +47,8 @@ from ovnloom.core.process import admission
 from ovnloom.core.process.plugin_metrics import PluginMetrics
 from ovnloom.core.reading.contexts import Worker, WorkerContext
 from ovnloom.core.reading.view import OwnStructs, View
-from ovnloom.sdk.pod_configs import config_of
-from ovnloom.sdk.program import commands_of
+from ovnloom.sdk.internal.pod_configs import config_of
+from ovnloom.sdk.internal.program import commands_of
 from ovnloom.sdk.simulation.dry_run import DryRun
 from ovnloom.sdk.simulation.memory import Database
 

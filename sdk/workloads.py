@@ -7,16 +7,28 @@ The structs list the fields that core compares and repairs, so a manifest has to
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Mapping
 from typing import Any
 
 import msgspec
 
-from ovnloom.core.kube.names import ANNOTATION, LOGICAL_SWITCH
-from ovnloom.core.kube.resource import Fields, Kind, Object
+from ovnloom.core.desired.values import ManagedObject
+from ovnloom.core.kube.names import ANNOTATION, LOGICAL_SWITCH, OWNER_UID
+from ovnloom.core.kube.resource import Fields, Key, Kind, Object
 from ovnloom.sdk.names import COREFILE, COREFILE_DIGEST, FRR_CONFIG, VNI
 
-__all__ = ["DEPLOYMENTS", "TEMPLATE_HASH", "Deployment", "Workload", "container_security", "owner_reference", "unprivileged_pod"]
+__all__ = [
+    "DEPLOYMENTS",
+    "TEMPLATE_HASH",
+    "Deployment",
+    "Workload",
+    "container_security",
+    "owned",
+    "owner_reference",
+    "rolling_update",
+    "same_node",
+    "unprivileged_pod",
+]
 
 TEMPLATE_HASH = ANNOTATION + "generate-hash"
 
@@ -130,6 +142,39 @@ DEPLOYMENTS: Kind[Deployment] = Kind("apps", "v1", "deployments", "Deployment", 
 def owner_reference(kind: Kind[Any], owner: Object) -> dict[str, object]:
     """For ``metadata.ownerReferences`` of what is made for *owner*. The policy judges a workload by its owner's kind."""
     return {"apiVersion": kind.api_version, "kind": kind.kind, "name": owner.metadata.name, "uid": owner.metadata.uid, "controller": True}
+
+
+def owned(
+    kind: Kind[Any],
+    namespace: str,
+    name: str,
+    owner: Mapping[str, object],
+    spec: Mapping[str, object],
+    labels: Mapping[str, str],
+    annotations: Mapping[str, str] | None = None,
+) -> ManagedObject:
+    """An object that lives as long as *owner*, an ``owner_reference``.
+
+    A workload is written by server-side apply: a field that *spec* leaves out or sets to ``None`` is removed.
+    """
+    metadata: dict[str, object] = {"name": name, "namespace": namespace or None, "labels": labels, "ownerReferences": [owner]}
+    metadata["annotations"] = {OWNER_UID: owner["uid"], **(annotations or {})}
+    manifest = {"apiVersion": kind.api_version, "kind": kind.kind, "metadata": metadata, "spec": spec}
+    return ManagedObject(Key(kind.resource, namespace, name), _without_none(manifest), apply="template" in spec)
+
+
+def _without_none(fields: Mapping[str, object]) -> dict[str, object]:
+    return {name: _without_none(value) if isinstance(value, Mapping) else value for name, value in fields.items() if value is not None}
+
+
+def rolling_update(*, surge: bool) -> dict[str, object]:
+    """The ``strategy`` that replaces one Pod at a time. With *surge* the new one starts first."""
+    return {"type": "RollingUpdate", "rollingUpdate": {"maxSurge": int(surge), "maxUnavailable": int(not surge)}}
+
+
+def same_node(labels: Mapping[str, str]) -> dict[str, object]:
+    """A term of ``podAntiAffinity`` against the nodes of Pods with these *labels*."""
+    return {"labelSelector": {"matchLabels": labels}, "topologyKey": "kubernetes.io/hostname"}
 
 
 def unprivileged_pod(user: int, **security: object) -> dict[str, object]:

@@ -12,7 +12,7 @@ from ovnloom.core.base import net
 from ovnloom.core.base.net import Address, Network
 from ovnloom.core.desired import host
 from ovnloom.core.desired.host import MAIN_TABLE, HostState, NftRule, NftSet, OvsPort, Route, Rule
-from ovnloom.sdk.match import Unreadable
+from ovnloom.sdk.internal.match import Unreadable
 
 NIC = "NIC"  # stands for the device with the node's own address and its default route, which no plugin makes
 MAIN_PRIORITY = 32766  # of the rule for the main table

@@ -19,7 +19,7 @@ from ovnloom.core.desired.store import Store
 from ovnloom.core.desired.values import Row
 from ovnloom.core.kube.resource import Key
 from ovnloom.core.ovn.keys import Atom, RowKey, Value
-from ovnloom.sdk.match import Names
+from ovnloom.sdk.internal.match import Names
 from ovnloom.sdk.names import REMOTE_PORT
 
 FROM, TO = "from-lport", "to-lport"

@@ -17,7 +17,7 @@ from ovnloom.cli.trace.conntrack import Flow, State
 from ovnloom.cli.trace.network import read_block
 from ovnloom.core.base import net
 from ovnloom.core.base.net import Address, Network
-from ovnloom.sdk.match import Unreadable
+from ovnloom.sdk.internal.match import Unreadable
 
 _TOKEN = re.compile(r'\{[^}]*\}|"[^"]*"|\S+')
 _TARGET = re.compile(r"(?:\[(?P<v6>.*)\]|(?P<v4>[^:]*))(?::(?P<first>\d+)(?:-(?P<last>\d+))?)?")

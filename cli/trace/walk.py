@@ -34,7 +34,7 @@ from ovnloom.cli.trace.network import (
     socket,
 )
 from ovnloom.core.base.net import Address
-from ovnloom.sdk.match import Fields, Unreadable, parse, resident
+from ovnloom.sdk.internal.match import Fields, Unreadable, parse, resident
 
 NUMBERS = {"tcp": 6, "udp": 17, "sctp": 132}
 MAX_HOPS = 16  # switches and routers: who passes more goes round in circles

@@ -60,7 +60,7 @@ _CODECS = (
     _Codec(Labels, msgspec.structs.astuple, lambda target, entries: Labels(Key(*target), entries)),
     _Codec(SpecDefault, msgspec.structs.astuple, lambda target, field, value: SpecDefault(Key(*target), field, value)),
     _Codec(Finalizer, msgspec.structs.astuple, lambda target, name: Finalizer(Key(*target), name)),
-    _Codec(ManagedObject, msgspec.structs.astuple, lambda key, manifest, create_only: ManagedObject(Key(*key), manifest, create_only)),
+    _Codec(ManagedObject, msgspec.structs.astuple, lambda key, *rest: ManagedObject(Key(*key), *rest)),
     _Codec(
         SubnetAddresses,
         msgspec.structs.astuple,

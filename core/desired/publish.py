@@ -47,6 +47,7 @@ class Write:
     key: Key
     body: Mapping[str, Any]
     uid: str = ""
+    applied: Mapping[str, Any] | None = None  # the manifest that is sent by server-side apply, instead of the patch
 
     @property
     def new_annotations(self) -> Mapping[str, str] | None:
@@ -284,7 +285,7 @@ class Publisher:
         body = difference(self._kinds[key.resource], managed_object, obj)
         if body:
             body.setdefault("metadata", {})["resourceVersion"] = obj.metadata.resource_version
-        return Write("patch", key, body, obj.metadata.uid) if body else None
+        return Write("patch", key, body, obj.metadata.uid, managed_object.manifest if managed_object.apply else None) if body else None
 
 
 def difference(kind: Kind[Object], managed_object: ManagedObject, existing: Object) -> dict[str, Any]:

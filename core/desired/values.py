@@ -126,11 +126,14 @@ class ManagedObject(msgspec.Struct, frozen=True):
     """An object of Kubernetes that exists as long as it is returned. *manifest* is the whole object without ``status``.
 
     *create_only*: core creates it if it is missing, then leaves it to the users and never changes or deletes it.
+
+    *apply*: core changes it by server-side apply, so a field that *manifest* no longer has is removed at any depth. For workloads.
     """
 
     key: Key
     manifest: Mapping[str, object]
     create_only: bool = False
+    apply: bool = False
 
 
 class SubnetAddresses(msgspec.Struct, frozen=True):

@@ -34,7 +34,7 @@ from ovnloom.core.kube.reads import Reads
 # watches and writers of a busy controller took 8 MB. A TLS record is no longer than 16 KiB.
 asyncio.sslproto.SSLProtocol.max_size = 32 * 1024
 
-JSON_PATCH, MERGE_PATCH = "application/json-patch+json", "application/merge-patch+json"
+JSON_PATCH, MERGE_PATCH, APPLY_PATCH = "application/json-patch+json", "application/merge-patch+json", "application/apply-patch+yaml"
 MAX_RETRY_AFTER = 60.0  # seconds: a longer ``Retry-After`` comes from a proxy, and the API server may be back long before
 NO_SERVER = "NobodyAnswers"  # reason of an error that this module makes
 _WRITES = frozenset({"create", "update", "patch", "delete", "deletecollection"})

@@ -16,8 +16,9 @@ from typing import Any
 import msgspec
 import structlog
 
+from ovnloom.core.kube import field_ownership
 from ovnloom.core.kube.cache import Cache
-from ovnloom.core.kube.client import JSON_PATCH, MERGE_PATCH, ApiError, Client, Status
+from ovnloom.core.kube.client import APPLY_PATCH, JSON_PATCH, MERGE_PATCH, ApiError, Client, Status
 from ovnloom.core.kube.resource import Key, Kind
 from ovnloom.core.kube.wire import decode
 
@@ -86,6 +87,23 @@ class Writer:
         path = kind.path(key.namespace, key.name, subresource)
         return await self._write(kind, "PATCH", path, merge_patch, content_type=MERGE_PATCH)
 
+    async def apply(self, kind: Kind[Any], key: Key, manifest: Mapping[str, Any], resource_version: str) -> WriteResult:
+        """Server-side apply to an object that has not changed since *resource_version*. Raises ``NotLeader``."""
+        path = kind.path(key.namespace, key.name)
+        try:
+            stored = msgspec.json.decode(await self._client.request("GET", path))
+            for prepare in (field_ownership.reverting_edits, field_ownership.taking_over):
+                if patch := prepare(stored["metadata"].get("managedFields", ()), manifest):
+                    patch.setdefault("metadata", {})["resourceVersion"] = resource_version
+                    stored = msgspec.json.decode(await self._send("PATCH", path, patch, MERGE_PATCH))
+                    resource_version = stored["metadata"]["resourceVersion"]
+            body = {**manifest, "metadata": {**manifest["metadata"], "resourceVersion": resource_version}}
+            answer = await self._send("PATCH", path, body, APPLY_PATCH, fieldManager=field_ownership.MANAGER, force="true")
+        except ApiError as error:
+            return _result(error)
+        self._update_cache(kind, answer)
+        return _OK
+
     async def add_annotations(self, kind: Kind[Any], key: Key, annotations: Mapping[str, str], *, uid: str = "") -> WriteResult:
         """Adds *annotations*, if the object has none of them yet. Otherwise the status is CONFLICT. Raises ``NotLeader``."""
         cache = self._caches.get(kind.resource)
@@ -123,17 +141,20 @@ class Writer:
         *,
         content_type: str = "application/json",
     ) -> WriteResult:
+        try:
+            answer = await self._send(method, path, body, content_type)
+        except ApiError as error:
+            return _result(error)
+        if method != "DELETE" or _kind_of.decode(answer).kind != "Status":  # as some deletions are answered
+            self._update_cache(kind, answer)
+        return _OK
+
+    async def _send(self, method: str, path: str, body: object, content_type: str, **params: str) -> bytes:
         encoded = msgspec.json.encode(body)
         async with self._concurrency:
             if not self._may_write():
                 raise NotLeader(f"{method} {path}: the Lease ran out")
-            try:
-                answer = await self._client.request(method, path, body=encoded, content_type=content_type, allowed=self._may_write)
-            except ApiError as error:
-                return _result(error)
-        if method != "DELETE" or _kind_of.decode(answer).kind != "Status":  # as some deletions are answered
-            self._update_cache(kind, answer)
-        return _OK
+            return await self._client.request(method, path, params=params, body=encoded, content_type=content_type, allowed=self._may_write)
 
     def _update_cache(self, kind: Kind[Any], answer: bytes) -> None:
         cache = self._caches.get(kind.resource)

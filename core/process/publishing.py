@@ -61,6 +61,8 @@ class Publishing:
                 written = await self._writer.create(kind, write.body)
             elif write.verb == "delete":
                 written = await self._writer.delete(kind, write.key, write.uid)
+            elif write.applied:
+                written = await self._writer.apply(kind, write.key, write.applied, write.body["metadata"]["resourceVersion"])
             elif write.new_annotations:
                 written = await self._writer.add_annotations(kind, write.key, write.new_annotations, uid=write.uid)
             else:

@@ -10,7 +10,7 @@ import msgspec
 
 from ovnloom.plugins.egressgateway.entries import EXTERNAL
 from ovnloom.plugins.egressgateway.model import GATEWAYS, PLUGIN, GatewaySpec, VpcEgressGateway
-from ovnloom.sdk import Key, ManagedObject, View, interface_provider
+from ovnloom.sdk import ManagedObject, View, interface_provider
 from ovnloom.sdk.names import (
     CONFIGURED_BY,
     CONTROLLER,
@@ -23,12 +23,21 @@ from ovnloom.sdk.names import (
     VNI,
     annotation_for,
 )
-from ovnloom.sdk.workloads import DEPLOYMENTS, TEMPLATE_HASH, Deployment, container_security, owner_reference, unprivileged_pod
+from ovnloom.sdk.workloads import (
+    DEPLOYMENTS,
+    TEMPLATE_HASH,
+    Deployment,
+    container_security,
+    owned,
+    owner_reference,
+    rolling_update,
+    same_node,
+    unprivileged_pod,
+)
 
 if TYPE_CHECKING:
     from ovnloom.plugins.egressgateway.decision import Setup
 
-TEMPLATE_ANNOTATIONS = "ovnloom.io/template-annotations"  # on a workload that the controller runs: the keys that it has given the Pods
 CONTAINER, USER = "gateway", 65534
 DRAIN_SECONDS = 3  # ``sleep`` as the first process ignores SIGTERM, so a replica forwards this long after its traffic has moved
 FRR_FOLDER, START_FRR = "/etc/gateway", "/kube-ovn/start-frr.sh"
@@ -59,29 +68,11 @@ def default_image(gateway: VpcEgressGateway, view: View, controller_namespace: s
     return controller.image_of(CONTROLLER) or "ovnloom"
 
 
-def deployment(setup: Setup, image: str, existing: Deployment | None) -> ManagedObject:
-    gateway, meta = setup.gateway, setup.gateway.metadata
-    annotations = dict(_annotations(setup))
-    template = _template(setup, image, annotations)
-    annotations[TEMPLATE_HASH] = template_hash(setup, image)
-    # A merge patch has to name the annotations that go.
-    former = existing.metadata.annotations.get(TEMPLATE_ANNOTATIONS, "").split() if existing else ()
-    template["metadata"]["annotations"] = {**dict.fromkeys(key for key in former if key not in (FRR_CONFIG, VNI)), **annotations}
-    metadata = {
-        "name": gateway.deployment_name,
-        "namespace": meta.namespace,
-        "labels": gateway.labels,
-        "annotations": {OWNER_UID: meta.uid, TEMPLATE_ANNOTATIONS: " ".join(sorted(annotations))},
-        "ownerReferences": [owner_reference(GATEWAYS, gateway)],
-    }
-    spec = {
-        "replicas": setup.spec.replicas,
-        "selector": {"matchLabels": gateway.labels},
-        "strategy": _strategy(setup.spec),
-        "template": template,
-    }
-    manifest = {"apiVersion": DEPLOYMENTS.api_version, "kind": DEPLOYMENTS.kind, "metadata": metadata, "spec": spec}
-    return ManagedObject(Key(DEPLOYMENTS.resource, meta.namespace, gateway.deployment_name), manifest)
+def deployment(setup: Setup, image: str) -> ManagedObject:
+    gateway, labels = setup.gateway, setup.gateway.labels
+    template = _template(setup, image, {**dict(_annotations(setup)), TEMPLATE_HASH: template_hash(setup, image)})
+    spec = {"replicas": setup.spec.replicas, "selector": {"matchLabels": labels}, "strategy": _strategy(setup.spec), "template": template}
+    return owned(DEPLOYMENTS, gateway.metadata.namespace, gateway.deployment_name, owner_reference(GATEWAYS, gateway), spec, labels)
 
 
 def template_hash(setup: Setup, image: str) -> str:
@@ -107,15 +98,14 @@ def _annotations(setup: Setup) -> Iterator[tuple[str, str]]:
 def _strategy(spec: GatewaySpec) -> Mapping[str, object]:
     """A new replica starts before an old one ends, unless there may be no address for it."""
     no_spare_address = spec.internal_ip_pool or spec.external_ip_pool or spec.replicas in (len(spec.internal_ips), len(spec.external_ips))
-    surge = 0 if no_spare_address else 1
-    return {"type": "RollingUpdate", "rollingUpdate": {"maxSurge": surge, "maxUnavailable": 1 - surge}}
+    return rolling_update(surge=not no_spare_address)
 
 
 def _template(setup: Setup, image: str, annotations: Mapping[str, str]) -> dict[str, Any]:
-    """``None`` removes a field that an earlier template had."""
+    """Any change here, even of an empty field, changes the hash and replaces all replicas."""
     spec, labels = setup.spec, setup.gateway.labels
     # replicas of different versions may share a node, or a rollout would need a spare one
-    apart = {"labelSelector": {"matchLabels": labels}, "matchLabelKeys": ["pod-template-hash"], "topologyKey": "kubernetes.io/hostname"}
+    apart = {**same_node(labels), "matchLabelKeys": ["pod-template-hash"]}
     must_be_apart, terms = spec.pod_anti_affinity == "Required", _node_terms(spec, setup.node_labels)
     config = {"path": "frr.conf", "fieldRef": {"fieldPath": f"metadata.annotations['{FRR_CONFIG}']"}}
     frr_volumes = [{"name": "config", "downwardAPI": {"items": [config]}}, {"name": "state", "emptyDir": {"sizeLimit": "16Mi"}}]

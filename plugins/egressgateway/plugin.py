@@ -85,7 +85,7 @@ class EgressGatewayPlugin(Plugin):
         if made_by_kube_ovn:
             view.warn(statuses.MADE_BY_KUBE_OVN_NOTE.format(name=obj.deployment_name), "DeploymentExists")
         else:
-            yield deployment.deployment(setup, self._image(obj, view), deployment.deployment_of(obj, view))
+            yield deployment.deployment(setup, self._image(obj, view))
         yield from self._pod_configs(setup, view)
         replicas = replicas_of(setup, view, self.cluster)
         yield from rows.rows(setup, replicas, view, in_default_vpc=setup.vpc == self.cluster.router, made_by_kube_ovn=made_by_kube_ovn)

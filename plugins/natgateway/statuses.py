@@ -43,7 +43,7 @@ def of_gateway(obj: VpcNatGateway, view: View, cluster: ClusterConfig) -> Mappin
         "internalCIDRs": list(spec.internal_cidrs),
         "selector": list(spec.selector),
         "tolerations": list(msgspec.to_builtins(spec.tolerations)),
-        "affinity": workload.with_removals(spec.affinity, obj.status.affinity),
+        "affinity": _with_removals(spec.affinity, obj.status.affinity),
         "workload": {"apiVersion": kind.api_version, "kind": kind.kind, "name": gateway.applied.workload_name, "nodes": nodes},
     }
     if problem:
@@ -154,3 +154,10 @@ def _readiness(kind: Kind[Any], key: Key, problem: Invalid | None, view: View, n
     else:
         reason, message = READY_REASON, "; ".join(filter(None, (note, *view.warnings_of(key))))
     return {"ready": not problem and not any(view.errors_of(key)), "conditions": [condition("Ready", not problem, reason, message)]}
+
+
+def _with_removals(wanted: Mapping[str, object], written: object) -> dict[str, object]:
+    """*wanted* as a merge patch that also removes the keys which were *written* before and are not in it."""
+    before = written if isinstance(written, Mapping) else {}
+    kept = {key: _with_removals(value, before.get(key)) if isinstance(value, Mapping) else value for key, value in wanted.items()}
+    return dict.fromkeys(before) | kept

@@ -18,7 +18,7 @@ from ovnloom.plugins.natgateway.external import definition_of
 from ovnloom.plugins.natgateway.gateways import Gateway
 from ovnloom.plugins.natgateway.model import EXTERNAL, GATEWAY_OF_POD, GATEWAYS, Toleration, addresses_in
 from ovnloom.plugins.natgateway.settings import NatGatewayConfig
-from ovnloom.sdk import STATEFULSETS, Key, Kind, ManagedObject, StatefulSet, View
+from ovnloom.sdk import STATEFULSETS, Kind, ManagedObject, StatefulSet, View
 from ovnloom.sdk.names import (
     ANNOTATION,
     CONFIGURED_BY,
@@ -31,9 +31,18 @@ from ovnloom.sdk.names import (
     annotation_for,
 )
 from ovnloom.sdk.uplinks import member_labels
-from ovnloom.sdk.workloads import DEPLOYMENTS, TEMPLATE_HASH, Workload, container_security, owner_reference, unprivileged_pod
+from ovnloom.sdk.workloads import (
+    DEPLOYMENTS,
+    TEMPLATE_HASH,
+    Workload,
+    container_security,
+    owned,
+    owner_reference,
+    rolling_update,
+    same_node,
+    unprivileged_pod,
+)
 
-WRITTEN_KEYS = "ovnloom.io/written-keys"  # on the controller's workloads: a merge patch has to name the keys that go
 # On Pods that see these annotations as files.
 MOUNTED_CONFIG, MOUNTED_PASSWORD = "ovnloom.io/mounted-config", "ovnloom.io/mounted-password"
 PLUGIN = "natgateway"
@@ -64,7 +73,7 @@ def foreign_kind(gateway: Gateway, view: View) -> Kind[Any] | None:
 
 
 def workload(gateway: Gateway, settings: NatGatewayConfig, view: View) -> ManagedObject:
-    kind, name, namespace, owner = kind_for(gateway), gateway.applied.workload_name, gateway.spec.namespace, gateway.obj.metadata
+    kind, name, namespace = kind_for(gateway), gateway.applied.workload_name, gateway.spec.namespace
     labels = {"app": name, LABEL: "true"}
     node_labels = member_labels(gateway.lan, view) | member_labels(gateway.external, view)
     annotations, pod = _annotations(gateway), _pod(gateway, settings, labels, node_labels)
@@ -72,23 +81,12 @@ def workload(gateway: Gateway, settings: NatGatewayConfig, view: View) -> Manage
     content = json.dumps([annotations, pod, interface], sort_keys=True)
     annotations[TEMPLATE_HASH] = sha256(content.encode()).hexdigest()[:12]
     template = {"metadata": {"labels": labels, "annotations": annotations}, "spec": pod}
-    existing = view.get(kind, name, namespace)
-    written = _parsed_keys(existing.metadata.annotations.get(WRITTEN_KEYS, "")) if existing else {}
-    spec = {"replicas": gateway.spec.replicas, "selector": {"matchLabels": labels}, "template": with_removals(template, written)}
+    spec = {"replicas": gateway.spec.replicas, "selector": {"matchLabels": labels}, "template": template}
     if gateway.spec.replicated:
-        spec |= {"strategy": {"type": "RollingUpdate", "rollingUpdate": {"maxUnavailable": 1, "maxSurge": 0}}, "minReadySeconds": 3}
+        spec |= {"strategy": rolling_update(surge=False), "minReadySeconds": 3}
     else:  # else a Pod that cannot start would keep the corrected one from replacing it
         spec |= {"podManagementPolicy": "Parallel", "serviceName": name}
-    metadata = {
-        "name": name,
-        "namespace": namespace,
-        "labels": labels,
-        "annotations": {OWNER_UID: owner.uid, WRITTEN_KEYS: json.dumps(_keys(template), sort_keys=True, separators=(",", ":"))},
-        "ownerReferences": [owner_reference(GATEWAYS, gateway.obj)],
-    }
-    return ManagedObject(
-        Key(kind.resource, namespace, name), {"apiVersion": kind.api_version, "kind": kind.kind, "metadata": metadata, "spec": spec}
-    )
+    return owned(kind, namespace, name, owner_reference(GATEWAYS, gateway.obj), spec, labels)
 
 
 def _annotations(gateway: Gateway) -> dict[str, str]:
@@ -110,8 +108,7 @@ def _pod(gateway: Gateway, settings: NatGatewayConfig, labels: Mapping[str, str]
     spec, affinity = gateway.spec, dict(gateway.spec.affinity)
     # Also for one replica: if it has to wait for former ones to end, the scheduler tries again at once only with a term of its own.
     apart, required = dict(affinity.get("podAntiAffinity") or {}), "requiredDuringSchedulingIgnoredDuringExecution"
-    term = {"labelSelector": {"matchLabels": labels}, "topologyKey": "kubernetes.io/hostname"}
-    affinity["podAntiAffinity"] = {**apart, required: [*(apart.get(required) or ()), term]}
+    affinity["podAntiAffinity"] = {**apart, required: [*(apart.get(required) or ()), same_node(labels)]}
     eviction = [Toleration(taint, "Exists", "", "NoExecute", EVICTED_AFTER) for taint in NODE_FAILURES if not _tolerates(gateway, taint)]
     containers = [_container("vpc-nat-gw", ["sleep", "infinity"], settings, "4Mi", "32Mi")]
     volumes: list[object] = []
@@ -158,22 +155,3 @@ def _speaker(gateway: Gateway, settings: NatGatewayConfig) -> dict[str, object]:
         "env": [{"name": "NODE_NAME", "valueFrom": {"fieldRef": {"fieldPath": "metadata.name"}}}],  # the router ID follows from it
         "volumeMounts": [{"name": "speaker", "mountPath": folder, "readOnly": True}, {"name": "run", "mountPath": "/run/bird"}],
     }
-
-
-def _keys(mapping: Mapping[str, object]) -> dict[str, object]:
-    """The keys of *mapping* and of the mappings in it."""
-    return {key: _keys(value) if isinstance(value, Mapping) else {} for key, value in mapping.items()}
-
-
-def _parsed_keys(text: str) -> dict[str, Any]:
-    try:
-        return msgspec.json.decode(text, type=dict[str, Any])
-    except msgspec.DecodeError:
-        return {}
-
-
-def with_removals(wanted: Mapping[str, object], written: object) -> dict[str, object]:
-    """*wanted* as a merge patch that also removes the keys which were *written* before and are not in it."""
-    before = written if isinstance(written, Mapping) else {}
-    kept = {key: with_removals(value, before.get(key)) if isinstance(value, Mapping) else value for key, value in wanted.items()}
-    return dict.fromkeys(before) | kept

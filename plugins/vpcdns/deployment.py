@@ -8,9 +8,9 @@ from typing import Any, NamedTuple
 
 from ovnloom.plugins.vpcdns.corefile import KEY, METRICS_PORT, READY_PORT, Corefile
 from ovnloom.plugins.vpcdns.model import DEFAULT_REPLICAS, SWITCH_LB_RULES, VPC_DNSES, VpcDns
-from ovnloom.sdk import Key, Kind, ManagedObject, workloads
+from ovnloom.sdk import Kind, ManagedObject, workloads
 from ovnloom.sdk.names import ANNOTATION, COREFILE, COREFILE_DIGEST, LOGICAL_ROUTER, LOGICAL_SWITCH, OWNER_UID
-from ovnloom.sdk.workloads import Deployment, container_security, owner_reference, unprivileged_pod
+from ovnloom.sdk.workloads import Deployment, container_security, owned, owner_reference, rolling_update, same_node, unprivileged_pod
 
 LABEL = ANNOTATION + "vpc-dns"
 HEALTH_CHECK = ANNOTATION + "service_health_check"
@@ -46,8 +46,8 @@ class Server(NamedTuple):
 def deployment(server: Server) -> ManagedObject:
     dns, corefile, name = server.dns, server.corefile, server.dns.deployment_name
     selector = {"matchLabels": {"k8s-app": name}}
-    anti_affinity = {"weight": 100, "podAffinityTerm": {"labelSelector": selector, "topologyKey": "kubernetes.io/hostname"}}
-    # All keys are always set, because a merge patch keeps those that it omits. The digest restarts the Pods when the Corefile changes.
+    anti_affinity = {"weight": 100, "podAffinityTerm": same_node(selector["matchLabels"])}
+    # The digest restarts the Pods when the Corefile changes.
     annotations = {
         LOGICAL_SWITCH: dns.spec.subnet,
         COREFILE: "" if corefile.config_map else corefile.text,
@@ -65,7 +65,7 @@ def deployment(server: Server) -> ManagedObject:
     spec = {
         "replicas": dns.spec.replicas or DEFAULT_REPLICAS,
         "selector": selector,
-        "strategy": {"type": "RollingUpdate", "rollingUpdate": {"maxUnavailable": 0, "maxSurge": 1}},
+        "strategy": rolling_update(surge=True),
         "template": {"metadata": {"labels": {"app": "vpc-dns", "k8s-app": name}, "annotations": annotations}, "spec": pod},
     }
     return _owned(DEPLOYMENTS, server.namespace, dns, spec)
@@ -108,13 +108,5 @@ def _volume(corefile: Corefile) -> Mapping[str, object]:
 def _owned(
     kind: Kind[Any], namespace: str, dns: VpcDns, spec: Mapping[str, object], annotations: Mapping[str, str] | None = None
 ) -> ManagedObject:
-    meta = dns.metadata
-    metadata = {
-        "name": dns.deployment_name,
-        **({"namespace": namespace} if namespace else {}),
-        "labels": {LABEL: "true"},
-        "annotations": {OWNER_UID: meta.uid, LOGICAL_ROUTER: dns.spec.vpc, **(annotations or {})},
-        "ownerReferences": [owner_reference(VPC_DNSES, dns)],
-    }
-    manifest = {"apiVersion": kind.api_version, "kind": kind.kind, "metadata": metadata, "spec": spec}
-    return ManagedObject(Key(kind.resource, namespace, dns.deployment_name), manifest)
+    annotations = {LOGICAL_ROUTER: dns.spec.vpc, **(annotations or {})}
+    return owned(kind, namespace, dns.deployment_name, owner_reference(VPC_DNSES, dns), spec, {LABEL: "true"}, annotations)

@@ -177,7 +177,8 @@ class DryRun:
     def _patch(self, write: Write) -> None:
         held = self.caches[write.key.resource].by_key(write.key)
         if held is not None:
-            self._store(self.kinds[write.key.resource], merged(plain(held), write.body))
+            replaced = {"spec": write.applied["spec"]} if write.applied and "spec" in write.applied else {}
+            self._store(self.kinds[write.key.resource], {**merged(plain(held), write.body), **replaced})
 
     def _store(self, kind: Kind[Object], document: Mapping[str, Any]) -> Object:
         version = next(self._versions)

@@ -27,7 +27,9 @@ FOR_PEOPLE = ("description", "message", "messageExpression", "title")
 
 def modules() -> Iterator[str]:
     paths = (path.relative_to(ROOT) for part in ("core", "sdk") for path in sorted((ROOT / part).rglob("[a-z]*.py")))
-    return (".".join(path.with_suffix("").parts) for path in paths if not {"renamed", "skeleton"} & set(path.parts))
+    return (
+        ".".join(path.with_suffix("").parts) for path in paths if not {"renamed", "skeleton", "internal", "simulation"} & set(path.parts)
+    )
 
 
 def sdk() -> Iterator[str]:

@@ -9,7 +9,7 @@ from hypothesis import strategies as st
 from ovnloom.cli.trace.walk import Packet
 from ovnloom.core.base.errors import Warn
 from ovnloom.core.base.net import address
-from ovnloom.sdk.match import MAX_NESTING, Names, Unreadable, match_problems, parse
+from ovnloom.sdk.internal.match import MAX_NESTING, Names, Unreadable, match_problems, parse
 
 NAMES = Names(
     {"hosts_v4": ["10.0.0.5"], "blocks": ["10.1.0.0/16", "fd00::/8"], "empty": []}, {"pods": frozenset({"a.x"}), "none": frozenset()}

@@ -6,7 +6,7 @@ import re
 
 import pytest
 
-from ovnloom.sdk.match import FLAGS, WIDTHS, match_problems
+from ovnloom.sdk.internal.match import FLAGS, WIDTHS, match_problems
 from tests.functional.acl.chassis import Chassis
 from tests.functional.ovn_server import Ovn
 

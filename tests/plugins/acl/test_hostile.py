@@ -7,7 +7,7 @@ from typing import Any
 
 import pytest
 
-from ovnloom.sdk.match import parse
+from ovnloom.sdk.internal.match import parse
 from ovnloom.sdk.names import HAIRPIN_IPS
 from ovnloom.sdk.testing import FakeCluster, pod
 from tests.plugins.acl.words import acls, addresses, admin_policy, namespace, network_policy, ports, security_group

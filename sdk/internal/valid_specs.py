@@ -1,4 +1,4 @@
-"""Keeps the last valid ``spec`` of an object in an annotation. ``ovnloom.sdk`` has these names."""
+"""Keeps the last valid ``spec`` of an object in an annotation."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""The kind ConfigMap. ``ovnloom.sdk`` has these names."""
+"""The kind ConfigMap."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Writes and reads the PodConfig of a pod that routes. ``ovnloom.sdk`` has these names."""
+"""Writes and reads the PodConfig of a pod that routes."""
 
 from __future__ import annotations
 
