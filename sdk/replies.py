@@ -1,4 +1,4 @@
-"""For a plugin that gives pods a way out of their own: rows that keep it from taking the replies to connections that came in elsewhere.
+"""For a plugin that gives pods an egress of their own: rows that keep it from taking the replies to connections that came in elsewhere.
 
 A router of OVN does not know connections, but the switch of a pod does. There an ACL without a verdict labels a connection by where its
 first packet came from. A QoS rule turns the label into a mark on each reply, and a policy of the router follows the mark. So no row names a

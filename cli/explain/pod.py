@@ -177,7 +177,7 @@ def _holder(cluster: ClusterState) -> str:
 
 
 def why_no_leader(cluster: ClusterState) -> str:
-    """Why no controller leads, with the way out; empty if one does."""
+    """Why no controller leads, with the fix; empty if one does."""
     lease, holder = cluster.lease, _holder(cluster)
     where = f"Lease {cluster.namespace}/{CONTROLLER}"
     pods = cluster.our_pods(CONTROLLER)

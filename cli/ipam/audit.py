@@ -47,7 +47,7 @@ class Held:
 
 @dataclass(frozen=True, slots=True)
 class Finding:
-    """*kind*: ``leak``, ``duplicate``, ``unrecorded`` or ``count``. *message* has the reason and the way out."""
+    """*kind*: ``leak``, ``duplicate``, ``unrecorded`` or ``count``. *message* has the reason and the fix."""
 
     kind: str
     address: str

@@ -1,4 +1,4 @@
-"""What is wrong with an object by itself: a message for each error, with the field and the way out. Pure."""
+"""What is wrong with an object by itself: a message for each error, with the field and the fix. Pure."""
 
 from __future__ import annotations
 

@@ -71,7 +71,7 @@ def _passed_on(packet: Arrival, setup: Setup, replica: Replica, view: View) -> H
             return Hop(f"{who} routes it into Vpc {setup.vpc}", sent=replace(packet, port_name=replica.internal.port))
         return Hop(f"{who} lets in only traffic to sources with snat: false", dropped=True)
     if packet.source.version not in setup.families:
-        return Hop(f"{who} has no way out for IPv{packet.source.version}", dropped=True)
+        return Hop(f"{who} has no egress for IPv{packet.source.version}", dropped=True)
     sender = _holder(setup, packet.source, view)
     rule, source = rule_for(setup, packet.source, sender, view) or "no rule of its own", seen_as(setup, replica, packet.source)
     what = "keeps its source" if source == packet.source else f"translates its source to {source}"

@@ -88,4 +88,4 @@ def describe(setup: Setup, replicas: Sequence[Replica]) -> Iterator[str]:
 
 
 def no_replica_message(setup: Setup) -> str:
-    return f"no replica runs, so the traffic {'is dropped' if setup.spec.bfd.enabled else 'takes the usual way out of the Vpc'}"
+    return f"no replica runs, so the traffic {'is dropped' if setup.spec.bfd.enabled else 'takes the usual egress from the Vpc'}"

@@ -111,7 +111,7 @@ class GatewayPlugin(Plugin):
         if isinstance(obj, Subnet) and obj.spec.gateway_type == "centralized" and self._has_node_gateways(obj):
             gateways = model.in_failover_order(self._gateways(obj, view), model.published_status(obj).activate_gateway)
             names = ", ".join(gateway.node + ("" if gateway.ready else " (not ready)") for gateway in gateways)
-            yield f"its pods leave the cluster by {'all of ' if obj.spec.enable_ecmp else 'the first living one of '}{names or 'no node'}"
+            yield f"its pods leave the cluster by {'all of ' if obj.spec.enable_ecmp else 'the first live one of '}{names or 'no node'}"
 
     @hookimpl
     def admission_warnings(self, obj: Object, view: View) -> Iterable[str]:

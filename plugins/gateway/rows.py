@@ -1,6 +1,6 @@
 """Subnet -> the router policy that sends its traffic to its gateways. Pod -> the policy that sends its traffic to another router.
 
-With several gateways the policy leads to an *exit*: a distributed gateway port of the router, which OVN binds to the first living one of
+With several gateways the policy leads to an *exit*: a distributed gateway port of the router, which OVN binds to the first live one of
 them. Nodes monitor the gateways by BFD over their tunnels and fail over by themselves.
 """
 
@@ -21,7 +21,7 @@ class WaysOut(NamedTuple):
     """The priority of the policies of a Subnet.
 
     *to_hosts* is that for hosts in the blocks *outside*, where *router* has a port, too: if it sent to them itself, their answers would
-    not find back.
+    not return.
     """
 
     router: str

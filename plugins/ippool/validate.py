@@ -1,4 +1,4 @@
-"""What is wrong with an IPPool: a message for each error, with the field and the way out. Pure."""
+"""What is wrong with an IPPool: a message for each error, with the field and the fix. Pure."""
 
 from __future__ import annotations
 

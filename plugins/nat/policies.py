@@ -158,7 +158,7 @@ def _in_default_vpc(traffic: Traffic, translation: Translation, routing: Routing
 
 
 def _in_custom_vpc(traffic: Traffic, translation: Translation, routing: Routing, view: View, *, on_vlan: bool) -> Way:
-    """An OvnSnatRule is no way out here. If a route may lead to a NAT gateway, hosts in the external Subnet are still reached directly."""
+    """Routes choose the egress for an OvnSnatRule. If one may lead to a NAT gateway, its external Subnet is still reached directly."""
     family = traffic.family
     if isinstance(translation.rule, OvnSnatRule):
         if on_vlan and translation.target.subnet:

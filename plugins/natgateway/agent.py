@@ -59,7 +59,7 @@ class NatGatewayAgent(Plugin):
         yield from (Sysctl(f"net/ipv4/conf/{link}/send_redirects", "0") for link in ("all", INTERNAL, EXTERNAL))
         for route in gateway.routes:
             value = PodRoute(route.destination, (NextHop(route.link, route.gateway, onlink=route.onlink),), mtu=route.mtu)
-            yield value if route.destination.endswith("/0") else ForEntry(GATEWAY_ENTRY, value)  # no rule works without the way out
+            yield value if route.destination.endswith("/0") else ForEntry(GATEWAY_ENTRY, value)  # no rule works without the default route
         yield from _destination_nat(tables)
         yield from _source_nat(tables)
         yield _routed_requests(gateway)

@@ -27,7 +27,7 @@ def past_the_gateway(gateway: Gateway, view: View, cluster: ClusterConfig) -> It
 
 
 def through_the_gateway(gateway: Gateway, replicas: Sequence[Replica], view: View, cluster: ClusterConfig) -> Iterator[Contribution]:
-    """Replies to what a rule let in go to the active Pod, the first of *replicas*, whatever way out their sender has.
+    """Replies to what a rule let in go to the active Pod, the first of *replicas*, whatever egress path their sender has.
 
     The gateway and a target's node hear of a rule at different moments. If replies could leave by an external port meanwhile, the rows
     also cover addresses that have no rule. That needs to know which gateway a reply is for.

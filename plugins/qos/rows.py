@@ -23,7 +23,7 @@ def of_pod(annotations: Mapping[str, str], lease: AddressLease) -> Iterator[Row]
 
 def of_node(annotations: Mapping[str, str], lease: AddressLease) -> Iterator[Row]:
     """Limits what pods send out through the node, and what they receive through it."""
-    # one row, so that both ways out share the rate
+    # one row, so that both egress paths share the rate
     ways_out = f'outport == "{lease.port}" || (outport == "{EXIT_PORT}" && is_chassis_resident("{lease.port}"))'
     yield from _limit(annotations, "egress", lease, "to-lport", ways_out)
     yield from _limit(annotations, "ingress", lease, "from-lport", f'inport == "{lease.port}"')
