@@ -3,7 +3,8 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Callable
+from collections.abc import Awaitable, Callable
+from contextlib import closing
 from pathlib import Path
 
 import structlog
@@ -18,45 +19,45 @@ log = structlog.get_logger()
 _LONGEST_PAUSE = 10.0  # seconds between two connections
 
 
+async def stay_connected(switch: Switch, name: str, serve: Callable[[asyncio.StreamReader, asyncio.StreamWriter], Awaitable[None]]) -> None:
+    """Calls *serve* with an OpenFlow connection to the bridge, and with a new one whenever that ends. *name* is for the log."""
+    path, failures = Path(switch.endpoint.removeprefix("unix:")).with_name(f"{BRIDGE}.mgmt"), 0
+    loop = asyncio.get_running_loop()
+    while True:
+        await switch.changes.wait_until(lambda: switch.connected and BRIDGE in switch.bridges)
+        began = loop.time()
+        try:
+            reader, writer = await asyncio.open_unix_connection(path)
+            with closing(writer):
+                await serve(reader, writer)
+        except (OSError, asyncio.IncompleteReadError) as error:
+            log.warning("flows.interrupted", flows=name, socket=str(path), reason=str(error))
+        except Exception:  # pods come and go all the same
+            log.exception("flows.failed", flows=name)
+        failures = 1 if loop.time() - began > _LONGEST_PAUSE else failures + 1
+        await asyncio.sleep(backoff.delay(failures, first=0.2, most=_LONGEST_PAUSE))
+
+
 class FlowKeeper:
     """Sends *messages* on each new connection, and whenever a flow that is ``watched`` has been deleted. *name* is for the log."""
 
     def __init__(self, switch: Switch, name: str, messages: Callable[[], bytes]) -> None:
-        self._switch, self._messages, self._log = switch, messages, log.bind(flows=name)
-        self._path = Path(switch.endpoint.removeprefix("unix:")).with_name(f"{BRIDGE}.mgmt")
+        self._switch, self._name, self._messages = switch, name, messages
         self._writer: asyncio.StreamWriter | None = None
 
     async def run(self) -> None:
         """Runs until cancelled."""
-        failures, loop = 0, asyncio.get_running_loop()
-        while True:
-            await self._switch.changes.wait_until(lambda: self._switch.connected and BRIDGE in self._switch.bridges)
-            try:
-                began = loop.time()
-                reader, self._writer = await asyncio.open_unix_connection(self._path)
-                try:
-                    self._writer.write(openflow.message(openflow.HELLO) + openflow.hear_of_removed_flows())
-                    self.write()
-                    await self._listen(reader, self._writer)
-                finally:
-                    if loop.time() - began > _LONGEST_PAUSE:  # it was of use: a switch that hangs up at once is no better than none
-                        failures = 0
-                    self._writer.close()
-                    self._writer = None
-            except (OSError, asyncio.IncompleteReadError) as error:
-                failures += 1
-                self._log.warning("flows.interrupted", socket=str(self._path), reason=str(error))
-            except Exception:  # pods come and go all the same
-                failures += 1
-                self._log.exception("flows.failed")
-            await asyncio.sleep(backoff.delay(failures, first=0.2, most=_LONGEST_PAUSE))
+        await stay_connected(self._switch, self._name, self._listen)
 
     def write(self) -> None:
         """Sends the messages now, if there is a connection."""
-        if self._writer:
+        if self._writer and not self._writer.is_closing():
             self._writer.write(self._messages())
 
     async def _listen(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
+        self._writer = writer
+        writer.write(openflow.message(openflow.HELLO) + openflow.hear_of_removed_flows())
+        self.write()
         while True:
             _, kind, length, number = openflow.HEADER.unpack(await reader.readexactly(openflow.HEADER.size))
             body = await reader.readexactly(length - openflow.HEADER.size)
@@ -65,4 +66,4 @@ class FlowKeeper:
             elif kind == openflow.FLOW_REMOVED:
                 self.write()
             elif kind == openflow.ERROR:
-                self._log.error("flows.refused", error=body[:4].hex())
+                log.error("flows.refused", flows=self._name, error=body[:4].hex())

@@ -5,21 +5,19 @@ from __future__ import annotations
 import asyncio
 import struct
 from collections.abc import Callable, Collection, Iterator, Sequence
-from pathlib import Path
+from functools import partial
 from typing import NamedTuple, Protocol
 
 import structlog
 
 from ovnloom.agent import openflow
+from ovnloom.agent.flow_keeper import stay_connected
 from ovnloom.agent.ovs import Switch
-from ovnloom.core.desired.host import BRIDGE
-from ovnloom.core.kube import backoff
 
 log = structlog.get_logger()
 
 INITIAL, ADDED, REMOVED, MODIFIED, _PAUSED, _RESUMED = 0, 1, 2, 3, 5, 6  # events of a monitor
 _VERSION, _MULTIPART_REQUEST, _MULTIPART_REPLY, _FLOW_MONITOR = 5, 18, 19, 16
-_LONGEST_PAUSE = 10.0  # seconds between two connections
 Send = Callable[[int, bytes], None]  # takes the type of a message, and its body
 
 
@@ -61,55 +59,45 @@ class Listener(Protocol):
 
 async def run(switch: Switch, name: str, patterns: Collection[Pattern], listener: Callable[[Send], Listener]) -> None:
     """Runs until cancelled. Each connection gets a new *listener*. *name* is for the log."""
-    path, failures = Path(switch.endpoint.removeprefix("unix:")).with_name(f"{BRIDGE}.mgmt"), 0
-    loop = asyncio.get_running_loop()
-    while True:
-        await switch.changes.wait_until(lambda: switch.connected and BRIDGE in switch.bridges)
-        began = loop.time()
-        try:
-            await _follow(path, name, patterns, listener)
-        except (OSError, asyncio.IncompleteReadError) as error:
-            log.warning("flow_monitor.interrupted", monitor=name, socket=str(path), reason=str(error))
-        except Exception:  # pods come and go all the same
-            log.exception("flow_monitor.failed", monitor=name)
-        failures = 1 if loop.time() - began > _LONGEST_PAUSE else failures + 1
-        await asyncio.sleep(backoff.delay(failures, first=0.2, most=_LONGEST_PAUSE))
+    await stay_connected(switch, name, partial(_follow, name, patterns, listener))
 
 
-async def _follow(path: Path, name: str, patterns: Collection[Pattern], new_listener: Callable[[Send], Listener]) -> None:
+async def _follow(
+    name: str,
+    patterns: Collection[Pattern],
+    new_listener: Callable[[Send], Listener],
+    reader: asyncio.StreamReader,
+    writer: asyncio.StreamWriter,
+) -> None:
     """A change is complete when the switch has answered an echo, unless it holds back additions."""
-    reader, writer = await asyncio.open_unix_connection(path)
 
     def send(kind: int, body: bytes, number: int = 0) -> None:
         if not writer.is_closing():
             writer.write(openflow.HEADER.pack(_VERSION, kind, openflow.HEADER.size + len(body), number) + body)
 
     listener, awaits_echo, paused = new_listener(send), False, False
-    try:
-        send(openflow.HELLO, b"")
-        send(_MULTIPART_REQUEST, _request(patterns))
-        while True:
-            _, kind, length, number = openflow.HEADER.unpack(await reader.readexactly(openflow.HEADER.size))
-            body = await reader.readexactly(length - openflow.HEADER.size)
-            if kind == openflow.ECHO_REQUEST:
-                send(openflow.ECHO_REPLY, body, number)
-            elif kind == openflow.ERROR:
-                log.error("flow_monitor.refused", monitor=name, error=body[:4].hex())
-            elif kind == _MULTIPART_REPLY:
-                for update in _updates(body[8:]):
-                    if update.event in (_PAUSED, _RESUMED):
-                        paused = update.event == _PAUSED
-                    elif update.event <= MODIFIED:
-                        listener.update(update)
-                if not awaits_echo:
-                    send(openflow.ECHO_REQUEST, b"")
-                awaits_echo = True
-            elif kind == openflow.ECHO_REPLY:
-                awaits_echo = False
-                if not paused:
-                    listener.settled()
-    finally:
-        writer.close()
+    send(openflow.HELLO, b"")
+    send(_MULTIPART_REQUEST, _request(patterns))
+    while True:
+        _, kind, length, number = openflow.HEADER.unpack(await reader.readexactly(openflow.HEADER.size))
+        body = await reader.readexactly(length - openflow.HEADER.size)
+        if kind == openflow.ECHO_REQUEST:
+            send(openflow.ECHO_REPLY, body, number)
+        elif kind == openflow.ERROR:
+            log.error("flow_monitor.refused", monitor=name, error=body[:4].hex())
+        elif kind == _MULTIPART_REPLY:
+            for update in _updates(body[8:]):
+                if update.event in (_PAUSED, _RESUMED):
+                    paused = update.event == _PAUSED
+                elif update.event <= MODIFIED:
+                    listener.update(update)
+            if not awaits_echo:
+                send(openflow.ECHO_REQUEST, b"")
+            awaits_echo = True
+        elif kind == openflow.ECHO_REPLY:
+            awaits_echo = False
+            if not paused:
+                listener.settled()
 
 
 def _request(patterns: Collection[Pattern]) -> bytes:

@@ -7,7 +7,7 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Callable, Container, Iterable, Mapping, Set
-from contextlib import closing, suppress
+from contextlib import suppress
 from itertools import chain
 from pathlib import Path
 from typing import TypeVar
@@ -16,11 +16,11 @@ import structlog
 
 from ovnloom.agent import forwarding, kernel, netns, nft
 from ovnloom.agent.diff import Writes, excessive_mtu, kernel_writes, network_mtu, switch_writes, tunnel_writes
+from ovnloom.agent.netlink.rtnetlink import NETFILTER, Netlink
 from ovnloom.agent.notifications import Notifications
 from ovnloom.agent.one_armed_routers import OneArmedRouters
 from ovnloom.agent.ovs import Operation, Switch, SwitchError, next_cfg
 from ovnloom.agent.pod_network import conntrack
-from ovnloom.agent.pod_network.netlink import NETFILTER, Netlink
 from ovnloom.agent.traffic import netem_removals, traffic_writes
 from ovnloom.agent.uplink import vswitchd
 from ovnloom.core.base.wait import Signal
@@ -325,7 +325,7 @@ class Host:
         wanted, before = frozenset(v for v in values if isinstance(v, Translation)), self._translations
 
         def forget() -> None:
-            with closing(Netlink(NETFILTER)) as netfilter:
+            with Netlink(NETFILTER) as netfilter:
                 conntrack.forget(netfilter, wanted, before - wanted, wanted - before)
 
         if wanted != before:

@@ -5,20 +5,16 @@ They only say that something changed; the caller then reads the state.
 
 from __future__ import annotations
 
-import asyncio
 import socket
 import struct
 import sys
 from collections.abc import Callable
+from contextlib import ExitStack
 
+from ovnloom.agent.netlink.rtnetlink import NETFILTER
+from ovnloom.agent.netlink.subscriptions import ADDRESSES, LINKS, NETCONF, NFTABLES, ROUTES, RULES, listen, subscribe
 from ovnloom.agent.nft import TABLE
 
-_NETFILTER = 12  # NETLINK_NETFILTER
-_SOL_NETLINK, _ADD_MEMBERSHIP = 270, 1
-# rtnetlink(7): RTMGRP_LINK, RTMGRP_IPV4_IFADDR, RTMGRP_IPV4_ROUTE, RTMGRP_IPV4_RULE, RTMGRP_IPV6_IFADDR, RTMGRP_IPV6_ROUTE, and the bit
-# of RTNLGRP_IPV6_RULE, RTNLGRP_IPV4_NETCONF and RTNLGRP_IPV6_NETCONF, which have no name there
-_ROUTE_GROUPS = 0x1 | 0x10 | 0x40 | 0x80 | 0x100 | 0x400 | 0x40000 | 0x800000 | 0x1000000
-_NFTABLES_GROUP = 7  # NFNLGRP_NFTABLES
 _OURS = TABLE.encode() + b"\0"
 # linux/netfilter/nf_tables.h: of a chain that is made or gets another policy, NFTA_HOOK_HOOKNUM (NF_INET_FORWARD) and the head of
 # NFTA_HOOK_PRIORITY; of a rule, NFTA_RULE_CHAIN
@@ -46,17 +42,14 @@ class Notifications:
         self._network, self._firewall, self._rulesets = network, firewall, rulesets
         self.links: frozenset[str] = frozenset()
         self.chains: frozenset[str] = frozenset()
-        self._sockets: list[socket.socket] = []
+        self._stack = ExitStack()
 
     def start(self) -> None:
-        self._listen(socket.NETLINK_ROUTE, _ROUTE_GROUPS, 0, self._network, self._concerns_links)
-        self._listen(_NETFILTER, 0, _NFTABLES_GROUP, self._firewall, self._concerns_firewall)
+        listen(subscribe(LINKS + ADDRESSES + ROUTES + RULES + NETCONF), self._stack, self._network, self._concerns_links)
+        listen(subscribe(NFTABLES, NETFILTER), self._stack, self._firewall, self._concerns_firewall)
 
     def stop(self) -> None:
-        for sock in self._sockets:
-            asyncio.get_running_loop().remove_reader(sock)
-            sock.close()
-        self._sockets.clear()
+        self._stack.close()
 
     def _concerns_links(self, message: bytes) -> bool:
         kind = int.from_bytes(message[4:6], sys.byteorder)
@@ -74,14 +67,6 @@ class Notifications:
             self._rulesets()
         return _OURS in message or _FORWARD in message or any(_of_chain(name) in message for name in self.chains)
 
-    def _listen(self, protocol: int, groups: int, membership: int, callback: Callable[[], None], concerns: Callable[[bytes], bool]) -> None:
-        sock = socket.socket(socket.AF_NETLINK, socket.SOCK_RAW | socket.SOCK_NONBLOCK | socket.SOCK_CLOEXEC, protocol)
-        sock.bind((0, groups))
-        if membership:
-            sock.setsockopt(_SOL_NETLINK, _ADD_MEMBERSHIP, membership)
-        self._sockets.append(sock)
-        asyncio.get_running_loop().add_reader(sock, drain, sock, callback, concerns)
-
 
 def _index(link: str) -> int:
     try:
@@ -93,16 +78,3 @@ def _index(link: str) -> int:
 def _of_chain(name: str) -> bytes:
     text = name.encode() + b"\0"
     return struct.pack("=HH", 4 + len(text), _RULE_CHAIN) + text
-
-
-def drain(sock: socket.socket, callback: Callable[[], None], concerns: Callable[[bytes], bool]) -> None:
-    heard = False
-    while True:
-        try:
-            heard = concerns(sock.recv(1 << 16)) or heard
-        except BlockingIOError:
-            break
-        except OSError:  # ENOBUFS: notifications were lost, and they may have been relevant
-            heard = True
-    if heard:
-        callback()

@@ -6,9 +6,9 @@ import struct
 from collections.abc import Collection
 
 from ovnloom.agent.kernel import NODAD
+from ovnloom.agent.netlink.rtnetlink import CREATE, DELETE_ADDRESS, GET_ADDRESS, NEW_ADDRESS, Message
+from ovnloom.agent.netlink.values import address_bytes, address_text, family_of, prefix_length
 from ovnloom.agent.pod_network.context import PassContext
-from ovnloom.agent.pod_network.netlink import address_bytes, address_text, family_of, prefix_length
-from ovnloom.agent.uplink.rtnetlink import CREATE, DELETE_ADDRESS, GET_ADDRESS, NEW_ADDRESS, Message
 from ovnloom.core.desired.host import Address
 
 _HEADER = struct.Struct("=BBBBI")  # struct ifaddrmsg: family, prefix length, flags, scope, index

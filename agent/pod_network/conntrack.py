@@ -6,8 +6,8 @@ from collections import defaultdict
 from collections.abc import Iterable, Iterator, Set
 from typing import NamedTuple
 
-from ovnloom.agent.pod_network.netlink import NESTED, Netlink, address_bytes, prefix_length
-from ovnloom.agent.uplink.rtnetlink import Message, attributes
+from ovnloom.agent.netlink.rtnetlink import NESTED, Message, Netlink, attributes
+from ovnloom.agent.netlink.values import address_bytes, prefix_length
 from ovnloom.core.desired.pod_network import Translation
 
 _GET, _DELETE = 1 << 8 | 1, 1 << 8 | 2  # of NFNL_SUBSYS_CTNETLINK

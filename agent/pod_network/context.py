@@ -6,7 +6,8 @@ from collections.abc import Collection, Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass, field
 
-from ovnloom.agent.pod_network.netlink import Links, Netlink
+from ovnloom.agent.netlink.rtnetlink import Netlink
+from ovnloom.agent.netlink.values import Links
 from ovnloom.agent.pod_network.undo_log import UndoLog
 
 

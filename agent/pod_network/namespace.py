@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from collections.abc import Collection, Mapping, Sequence
-from contextlib import closing
 from dataclasses import dataclass, field, replace
 from functools import partial
 from pathlib import Path
@@ -11,10 +10,11 @@ from typing import TypeVar
 
 from ovnloom.agent import netns
 from ovnloom.agent.announce import announce
+from ovnloom.agent.netlink.rtnetlink import NETFILTER, Netlink
+from ovnloom.agent.netlink.values import Links
 from ovnloom.agent.nft import NftError
 from ovnloom.agent.pod_network import addresses, conntrack, nftables, rates, routes, rules, sysctls
 from ovnloom.agent.pod_network.context import PassContext
-from ovnloom.agent.pod_network.netlink import NETFILTER, Links, Netlink
 from ovnloom.agent.pod_network.nft_script import Table
 from ovnloom.agent.pod_network.nftables import Nftables
 from ovnloom.agent.pod_network.undo_log import UndoLog
@@ -75,7 +75,7 @@ class PodNamespace:
 
     def _apply_inside(self, answer: Answer, awaited: Mapping[str, Collection[str]]) -> tuple[Outcome, list[PodInterface]]:
         """Filters and limits come first, so that no packet passes without them. Also returns the addresses to announce."""
-        with closing(Netlink()) as netlink, closing(Netlink(NETFILTER)) as netfilter:
+        with Netlink() as netlink, Netlink(NETFILTER) as netfilter:
             context = PassContext(netlink, Links(), self._undo_log)
             missing = _missing(context, awaited)
             values = [value for value in answer.values if missing.isdisjoint(_links_of(value))] if missing else answer.values

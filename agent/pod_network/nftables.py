@@ -9,8 +9,8 @@ from __future__ import annotations
 from contextlib import suppress
 
 from ovnloom.agent import netns, nft
+from ovnloom.agent.netlink.rtnetlink import Netlink
 from ovnloom.agent.pod_network import nft_script
-from ovnloom.agent.pod_network.netlink import Netlink
 from ovnloom.agent.pod_network.nft_script import Table
 
 _GET_GENERATION, _GENERATION = 10 << 8 | 16, 1  # NFT_MSG_GETGEN of NFNL_SUBSYS_NFTABLES, NFTA_GEN_ID

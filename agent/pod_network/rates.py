@@ -9,9 +9,8 @@ import struct
 import zlib
 from collections.abc import Collection, Iterator, Mapping
 
+from ovnloom.agent.netlink.rtnetlink import CREATE, NESTED, REPLACE, Message, attribute, attributes, number
 from ovnloom.agent.pod_network.context import PassContext
-from ovnloom.agent.pod_network.netlink import NESTED
-from ovnloom.agent.uplink.rtnetlink import CREATE, REPLACE, Message, attribute, attributes, number
 from ovnloom.core.desired.pod_network import RATE_CHAIN, NftChain, RateLimit
 
 _NEW_QDISC, _DELETE_QDISC, _GET_QDISC, _NEW_CLASS, _DELETE_CLASS, _GET_CLASS = 36, 37, 38, 40, 41, 42

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import socket
 from collections.abc import Callable, Mapping
 from contextlib import ExitStack, suppress
 from pathlib import Path
@@ -11,7 +12,8 @@ from typing import NoReturn
 import structlog
 
 from ovnloom.agent import netns
-from ovnloom.agent.pod_network import notifications
+from ovnloom.agent.netlink.rtnetlink import NETFILTER
+from ovnloom.agent.netlink.subscriptions import ADDRESSES, LINKS, NETCONF, NFTABLES, ROUTES, RULES, TC, listen, subscribe
 from ovnloom.agent.pod_network.desired import DesiredState, DesiredStateUnknown
 from ovnloom.agent.pod_network.namespace import PodNamespace
 from ovnloom.agent.uplink.carrier import Carriers
@@ -77,7 +79,8 @@ class Reconciler:
         with ExitStack() as stack:
             try:
                 descriptor = stack.enter_context(netns.opened(self._path))
-                await notifications.listen(descriptor, self._notified.set, stack)
+                for sock in await netns.inside(descriptor, _subscriptions):
+                    listen(sock, stack, self._notified.set)
                 namespace = PodNamespace(descriptor, self._undo_log)
             except FileNotFoundError:  # as after a reboot: the kubelet makes a new sandbox, and its ADD starts another reconciler
                 self._is_gone = True
@@ -135,3 +138,7 @@ async def _wait(event: asyncio.Event, seconds: float | None) -> None:
     with suppress(TimeoutError):
         async with asyncio.timeout(seconds):
             await event.wait()
+
+
+def _subscriptions() -> list[socket.socket]:
+    return [subscribe(LINKS + TC + ADDRESSES + ROUTES + RULES + NETCONF), subscribe(NFTABLES, NETFILTER)]

@@ -11,9 +11,7 @@ from dataclasses import replace
 from typing import NamedTuple
 
 from ovnloom.agent.kernel import POD_NETWORK_PROTOCOL
-from ovnloom.agent.pod_network.context import PassContext
-from ovnloom.agent.pod_network.netlink import Links, address_bytes, address_text, family_of, pack, prefix_length, unpack
-from ovnloom.agent.uplink.rtnetlink import (
+from ovnloom.agent.netlink.rtnetlink import (
     CREATE,
     DELETE_ROUTE,
     GET_ROUTE,
@@ -23,8 +21,12 @@ from ovnloom.agent.uplink.rtnetlink import (
     attribute,
     attributes,
     number,
+    pack,
     u32,
+    unpack,
 )
+from ovnloom.agent.netlink.values import Links, address_bytes, address_text, family_of, prefix_length
+from ovnloom.agent.pod_network.context import PassContext
 from ovnloom.core.desired.pod_network import NextHop, PodRoute
 
 _HEADER = struct.Struct("=8BI")  # struct rtmsg: family, lengths of destination and source, tos, table, protocol, scope, type, flags

@@ -7,9 +7,9 @@ import struct
 from collections.abc import Collection
 
 from ovnloom.agent.kernel import FAMILIES, POD_NETWORK_PROTOCOL
+from ovnloom.agent.netlink.rtnetlink import CREATE, Message, number, u32
+from ovnloom.agent.netlink.values import address_bytes, address_text, prefix_length
 from ovnloom.agent.pod_network.context import PassContext
-from ovnloom.agent.pod_network.netlink import address_bytes, address_text, prefix_length
-from ovnloom.agent.uplink.rtnetlink import CREATE, Message, number, u32
 from ovnloom.core.desired.pod_network import PodRoutingRule
 
 _NEW, _DELETE, _GET = 32, 33, 34

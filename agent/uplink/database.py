@@ -1,4 +1,4 @@
-"""Removes an uplink from the switch's database (RFC 7047). Blocking, and only with the standard library, as all of ``give_back``."""
+"""Removes an uplink from the switch's database (RFC 7047). Blocking, and without core, as all of ``give_back``."""
 
 from __future__ import annotations
 

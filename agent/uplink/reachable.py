@@ -3,18 +3,27 @@
 from __future__ import annotations
 
 import asyncio
-import socket
 import struct
 from collections.abc import Awaitable, Callable, Iterable, Mapping
 from contextlib import suppress
 
+from ovnloom.agent.netlink.rtnetlink import (
+    CREATE,
+    GET_NEIGHBOUR,
+    NEW_NEIGHBOUR,
+    REPLACE,
+    Message,
+    Netlink,
+    Request,
+    number,
+    u32,
+)
+from ovnloom.agent.netlink.subscriptions import NEIGHBOURS, subscribe
 from ovnloom.agent.uplink import patience
 from ovnloom.agent.uplink.configuration import NDA_DST, NDA_LLADDR, Address
-from ovnloom.agent.uplink.rtnetlink import CREATE, GET_NEIGHBOUR, NEW_NEIGHBOUR, REPLACE, Message, Netlink, Request, number, u32
 
 _REACHABLE, _PROBE, _FAILED, _NEEDS_NO_ANSWER = 0x02, 0x10, 0x20, 0x40 | 0x80  # states of neighbours; the last two: NOARP, PERMANENT
 _USE = 0x1  # NTF_USE: as if a packet were sent there
-_NEIGHBOURS = 0x4  # RTMGRP_NEIGH
 _NEXT_REQUEST = 1.0  # seconds after which the API server is asked again
 
 
@@ -42,8 +51,7 @@ async def probe(
 
 async def _gateway_answers(device: int, gateway: Address) -> bool:
     """Has the kernel probe *gateway* by ARP or neighbour discovery, until it answers."""
-    with Netlink() as netlink, socket.socket(socket.AF_NETLINK, socket.SOCK_RAW | socket.SOCK_NONBLOCK, socket.NETLINK_ROUTE) as news:
-        news.bind((0, _NEIGHBOURS))
+    with Netlink() as netlink, subscribe(NEIGHBOURS) as news:
         known = _neighbour(netlink, device, gateway)
         if not _state(known) & _NEEDS_NO_ANSWER:  # a probe would end the permanence of its entry
             netlink.send([_probe_request(device, gateway, known)])

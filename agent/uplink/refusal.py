@@ -4,10 +4,10 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 
+from ovnloom.agent.netlink.rtnetlink import Device
 from ovnloom.agent.ovs import Switch
 from ovnloom.agent.uplink import vlan
 from ovnloom.agent.uplink.note import TakeoverNote
-from ovnloom.agent.uplink.rtnetlink import Device
 from ovnloom.core.desired.host import BRIDGE
 from ovnloom.core.desired.host_uplink import Uplink
 

@@ -29,12 +29,12 @@ from functools import partial
 import structlog
 
 from ovnloom.agent import kernel, netns, ovs
+from ovnloom.agent.netlink.rtnetlink import Device, Netlink
 from ovnloom.agent.ovs import Switch, SwitchError
 from ovnloom.agent.undo import Undo
 from ovnloom.agent.uplink import bypass, configuration, device, give_back, host_services, patience, reachable, rows, rules, vlan, vswitchd
 from ovnloom.agent.uplink.note import TakeoverNote, TakeoverNotes
 from ovnloom.agent.uplink.refusal import Refused
-from ovnloom.agent.uplink.rtnetlink import Device, Netlink
 from ovnloom.agent.uplink.watch import Watch
 from ovnloom.core.desired.host import BRIDGE
 from ovnloom.core.desired.host_uplink import Uplink

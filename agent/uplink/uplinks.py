@@ -16,12 +16,12 @@ from typing import NamedTuple
 import structlog
 
 from ovnloom.agent import netns, ovs
+from ovnloom.agent.netlink.rtnetlink import Device, Netlink
 from ovnloom.agent.ovs import Switch, SwitchError
 from ovnloom.agent.uplink import configuration, database, device, give_back, lease, networkd, refusal, rows, vlan, vswitchd
 from ovnloom.agent.uplink.carrier import Carriers
 from ovnloom.agent.uplink.note import TakeoverNote, TakeoverNotes
 from ovnloom.agent.uplink.refusal import Refused
-from ovnloom.agent.uplink.rtnetlink import Device, Netlink
 from ovnloom.agent.uplink.takeover import Takeover, Unreachable, bridge_and_port_names, trunks
 from ovnloom.agent.uplink.watch import Watch
 from ovnloom.core.base.wait import Signal

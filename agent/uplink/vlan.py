@@ -11,9 +11,7 @@ import struct
 from collections.abc import Iterable, Iterator
 from typing import TYPE_CHECKING
 
-from ovnloom.agent.uplink import configuration, device
-from ovnloom.agent.uplink.note import TakeoverNote
-from ovnloom.agent.uplink.rtnetlink import (
+from ovnloom.agent.netlink.rtnetlink import (
     CREATE,
     DATA,
     DELETE_LINK,
@@ -36,6 +34,8 @@ from ovnloom.agent.uplink.rtnetlink import (
     number,
     u32,
 )
+from ovnloom.agent.uplink import configuration, device
+from ovnloom.agent.uplink.note import TakeoverNote
 
 if TYPE_CHECKING:
     from ovnloom.core.desired.host_uplink import Uplink

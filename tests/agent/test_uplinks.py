@@ -12,10 +12,10 @@ from pathlib import Path
 
 import pytest
 
+from ovnloom.agent.netlink.rtnetlink import Device
 from ovnloom.agent.ovs import SwitchError
 from ovnloom.agent.uplink import bypass, carrier, dbus, networkd, takeover, uplinks, vlan, vswitchd
 from ovnloom.agent.uplink.note import TakeoverNotes
-from ovnloom.agent.uplink.rtnetlink import Device
 from ovnloom.core.desired.host_uplink import Uplink, UplinkReport
 from tests.agent import uplink_agent
 from tests.agent.node import Node, need_node, node, sh, wait

@@ -13,8 +13,8 @@ from collections.abc import Callable, Iterator
 from contextlib import AbstractAsyncContextManager, contextmanager
 from pathlib import Path
 
+from ovnloom.agent.netlink.rtnetlink import GET_NEIGHBOUR, Netlink, Request
 from ovnloom.agent.uplink import give_back
-from ovnloom.agent.uplink.rtnetlink import GET_NEIGHBOUR, Netlink, Request
 from ovnloom.agent.uplink.uplinks import Uplinks
 from ovnloom.core.desired.host_uplink import Uplink
 from tests.agent import uplink_agent

@@ -9,9 +9,10 @@ from collections.abc import Iterator
 from dataclasses import dataclass
 from pathlib import Path
 
+import jeepney
 import pytest
 
-from ovnloom.agent import uplink
+from ovnloom.agent import netlink, uplink
 from tests.packaging.box import PATIENCE, Box, wait_for
 
 pytestmark = [pytest.mark.ovn, pytest.mark.node]
@@ -285,7 +286,7 @@ TAKE = """
 from pathlib import Path
 from ovnloom.agent.uplink import configuration, device
 from ovnloom.agent.uplink.note import TakeoverNote, TakeoverNotes
-from ovnloom.agent.uplink.rtnetlink import Netlink
+from ovnloom.agent.netlink.rtnetlink import Netlink
 with Netlink() as netlink:
     nic, bridge = (device.by_name(netlink.devices(), name) for name in ("eth0", "br-office"))
     had = configuration.read(netlink, nic)
@@ -299,7 +300,8 @@ SOURCES = {"PYTHONPATH": "/tmp/src"}
 
 def take_nic(node: Node) -> None:
     """``eth0`` is in the bridge of a physical network, which has its address."""
-    shutil.copytree(Path(uplink.__file__).parent, Path(node.box.path("/tmp/src/ovnloom/agent/uplink")))
+    for package in (uplink, netlink, jeepney):
+        shutil.copytree(package.__path__[0], node.box.path(f"/tmp/src/{package.__name__.replace('.', '/')}"))
     ids = ("datapath_type=netdev", "external_ids:ovnloom-network=office", "external_ids:vendor=kube-ovn")
     node.vsctl("add-br", "br-office", "--", "set", "Bridge", "br-office", *ids, "--", "add-port", "br-office", "eth0")
     node.box.run("python3", "-c", TAKE, **SOURCES)

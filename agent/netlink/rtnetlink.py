@@ -1,6 +1,6 @@
 """Raw rtnetlink(7) messages about links, addresses, routes and neighbours.
 
-They stay raw so that ``configuration.py`` moves all attributes, even unknown ones. Many requests go in one system call, so no Python code
+They stay raw so that an uplink moves all attributes, even unknown ones. Many requests go in one system call, so no Python code
 runs between them. Only the standard library is used, because the switch's start script runs this too.
 """
 
@@ -24,7 +24,9 @@ NEW_NEIGHBOUR, GET_NEIGHBOUR = 28, 30
 _HEADER_SIZES = {NEW_LINK: 16, NEW_ADDRESS: 8, DELETE_ADDRESS: 8, NEW_ROUTE: 12, DELETE_ROUTE: 12, NEW_NEIGHBOUR: 12}  # bytes
 _REQUEST, _ACK, _DUMP, REPLACE, EXCLUSIVE, CREATE = 0x1, 0x4, 0x300, 0x100, 0x200, 0x400
 _NOOP, _ERROR, _DONE, _INTERRUPTED = 1, 2, 3, 0x10
-_SOL_NETLINK, _CAP_ACK = 270, 10
+_SOL_NETLINK, _CAP_ACK, _EXT_ACK = 270, 10, 11
+NETFILTER, NESTED, _ERROR_TEXT = 12, 0x8000, 1  # NETLINK_NETFILTER, NLA_F_NESTED, NLMSGERR_ATTR_MSG
+_GONE = (errno.ESRCH, errno.ENOENT, errno.EADDRNOTAVAIL, errno.ENODEV)
 _MAX_PACKET = 1 << 17  # bytes in one system call: the socket's buffer takes no more
 _TYPE_MASK = 0x3FFF  # an attribute's type without the flags NLA_F_NESTED and NLA_F_NET_BYTEORDER
 
@@ -79,8 +81,24 @@ class Device:
 
 
 def parse(kind: int, body: bytes) -> Message:
-    length = _HEADER_SIZES[kind]
-    return Message(body[:length], tuple(attributes(body[length:])))
+    return unpack(body, _HEADER_SIZES[kind])
+
+
+def pack(message: Message) -> bytes:
+    return message.header + b"".join(attribute(kind, value) for kind, value in message.attributes)
+
+
+def unpack(body: bytes, header_size: int) -> Message:
+    return Message(body[:header_size], tuple(attributes(body[header_size:])))
+
+
+def split(packet: bytes) -> Iterator[tuple[int, int, bytes]]:
+    """The type, flags and body of each message."""
+    offset = 0
+    while offset + 16 <= len(packet):
+        length, kind, flags = struct.unpack_from("=IHH", packet, offset)
+        yield kind, flags, packet[offset + 16 : offset + length]
+        offset += (length + 3) & ~3
 
 
 def attributes(data: bytes) -> Iterator[tuple[int, bytes]]:
@@ -105,12 +123,14 @@ def number(value: bytes) -> int:
 
 
 class Netlink:
-    """Use it in a ``with`` block. It is bound to the network namespace of the thread that created it."""
+    """Use it in a ``with`` block. It is bound to the network namespace of the thread that created it. ``writes`` counts changes."""
 
     def __init__(self, protocol: int = socket.NETLINK_ROUTE) -> None:
         self._socket = socket.socket(socket.AF_NETLINK, socket.SOCK_RAW | socket.SOCK_CLOEXEC, protocol)
         self._socket.setsockopt(_SOL_NETLINK, _CAP_ACK, 1)
+        self._socket.setsockopt(_SOL_NETLINK, _EXT_ACK, 1)
         self._socket.bind((0, 0))
+        self.writes, self._interrupted = 0, False
 
     def __enter__(self) -> Netlink:
         return self
@@ -119,19 +139,44 @@ class Netlink:
         self._socket.close()
 
     def dump(self, request_type: int, header: bytes) -> list[Message]:
-        """All that the kernel has of a kind: ``dump(GET_ADDRESS, bytes(8))``."""
+        """All that the kernel has of a kind. The answers have a header of the same size as *header*."""
         while True:
-            self._socket.send(struct.pack("=IHHII", 16 + len(header), request_type, _REQUEST | _DUMP, 0, 0) + header)
-            answers, complete = [], True
-            for kind, flags, body in self._answers():
-                complete = complete and not flags & _INTERRUPTED
-                if kind == _DONE:
-                    break
-                if kind == _ERROR:
-                    raise _error(body)
-                answers.append(Message(body[: len(header)], tuple(attributes(body[len(header) :]))))
-            if complete:
-                return answers  # otherwise a change interrupted the dump: repeat it
+            messages = list(self.stream(request_type, header))
+            if not self._interrupted:
+                return messages
+
+    def stream(self, request_type: int, header: bytes) -> Iterator[Message]:
+        """As ``dump``, one by one, and without a second try if something changes meanwhile. Read it to its end."""
+        return self._ask(request_type, Message(header), _DUMP)
+
+    def get(self, request_type: int, header: bytes) -> Message:
+        [answer] = self._ask(request_type, Message(header), _ACK)
+        return answer
+
+    def write(self, request_type: int, message: Message, flags: int = 0) -> None:
+        """Raises ``OSError``."""
+        list(self._ask(request_type, message, flags | _ACK))
+        self.writes += 1
+
+    def delete(self, request_type: int, message: Message) -> None:
+        """As ``write``, but what is gone already is no error."""
+        try:
+            self.write(request_type, message)
+        except OSError as error:
+            if error.errno not in _GONE:
+                raise
+
+    def _ask(self, request_type: int, message: Message, flags: int) -> Iterator[Message]:
+        self._socket.send(_framed(Request(request_type, message, flags), 0))
+        self._interrupted = False
+        for kind, answer_flags, body in self._answers():
+            self._interrupted |= bool(answer_flags & _INTERRUPTED)
+            if kind not in (_ERROR, _DONE):
+                yield unpack(body, len(message.header))
+            elif any(body[:4]):
+                raise _error(body)
+            else:
+                return
 
     def send(self, requests: Sequence[Request]) -> list[tuple[Request, OSError]]:
         """Sends all *requests*. One that the kernel refuses stops no other; the refused ones are returned."""
@@ -149,11 +194,7 @@ class Netlink:
 
     def _answers(self) -> Iterator[tuple[int, int, bytes]]:
         while True:
-            data = self._socket.recv(1 << 18)
-            while len(data) >= 16:
-                length, kind, flags = struct.unpack_from("=IHH", data)
-                yield kind, flags, data[16:length]
-                data = data[(length + 3) & ~3 :]
+            yield from split(self._socket.recv(1 << 18))
 
     def devices(self) -> list[Device]:
         return [_device(message) for message in self.dump(GET_LINK, bytes(16))]
@@ -167,18 +208,23 @@ def _packets(requests: Sequence[Request]) -> Iterator[tuple[int, bytes]]:
     end = struct.pack("=IHHII", 16, _NOOP, _REQUEST | _ACK, _END, 0)
     first, packet = 0, b""
     for position, request in enumerate(requests):
-        body = request.message.header + b"".join(attribute(kind, value) for kind, value in request.message.attributes)
-        if packet and len(packet) + len(body) > _MAX_PACKET:
+        if packet and len(packet) + len(pack(request.message)) > _MAX_PACKET:
             yield first, packet + end
             first, packet = position, b""
-        packet += struct.pack("=IHHII", 16 + len(body), request.kind, _REQUEST | request.flags, position - first, 0) + body
+        packet += _framed(request, position - first)
     if packet:
         yield first, packet + end
 
 
+def _framed(request: Request, sequence: int) -> bytes:
+    body = pack(request.message)
+    return struct.pack("=IHHII", 16 + len(body), request.kind, _REQUEST | request.flags, sequence, 0) + body
+
+
 def _error(body: bytes) -> OSError:
     code = -struct.unpack_from("=i", body)[0]
-    return OSError(code, os.strerror(code))
+    reason = dict(attributes(body[20:])).get(_ERROR_TEXT, b"")  # the kernel's own words, behind the code and the request's header
+    return OSError(code, _text(reason) or os.strerror(code))
 
 
 def real_errors(refused: Iterable[tuple[Request, OSError]]) -> list[tuple[Request, OSError]]:
