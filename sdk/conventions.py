@@ -28,6 +28,7 @@ import yaml
 from ovnloom.core.base.errors import ConfigError
 from ovnloom.core.config import Config, Settings
 from ovnloom.core.desired.values import MapEntries, SetElement
+from ovnloom.core.kube.names import ANNOTATION
 from ovnloom.core.kube.resource import Kind, Object
 from ovnloom.core.ovn.keys import RowKey
 from ovnloom.core.ovn.ops import Op
@@ -457,7 +458,7 @@ def another_pod_costs_the_same(plugin: Installed) -> Faults:
 
 def _copy(template: Mapping[str, Any], number: int) -> dict[str, Any]:
     metadata = template["metadata"]
-    notes = {key: value for key, value in metadata.get("annotations", {}).items() if not key.startswith("ovn.kubernetes.io/")}
+    notes = {key: value for key, value in metadata.get("annotations", {}).items() if not key.startswith(ANNOTATION)}
     return {**template, "metadata": {**metadata, "annotations": notes, "name": f"copy-{number}"}}
 
 

@@ -37,6 +37,7 @@ __all__ = [
     "lost_in_userspace",
     "notes",
     "rivals",
+    "unchecked_endpoints",
     "unserved_hosts",
     "unserved_peers",
     "unserved_pods",
@@ -179,3 +180,10 @@ def _on_ports(forwarded: Forwarded, view: View, cluster: ClusterConfig) -> Itera
             if lease and lease.uid and lease.in_ovn and lease.owner.resource == PODS.resource:
                 found.add((RowKey("Logical_Switch_Port", lease.port), protocol, port))
     return sorted(found)
+
+
+def unchecked_endpoints(vip: str, endpoints: Iterable[str]) -> str:
+    """A note if a rule with health checks balances over IPv6 among listed *endpoints*; else empty."""
+    if ":" in vip and sum(":" in address for address in endpoints) > 1:
+        return "spec.endpoints: IPv6 addresses get no health checks, so a dead one keeps its share; use a selector and a readiness probe"
+    return ""

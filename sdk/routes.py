@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
+from typing import Any
 
 import msgspec
 
@@ -16,6 +17,7 @@ from ovnloom.core.ovn.reserved import reserve_priority
 from ovnloom.core.reading.view import View
 
 __all__ = [
+    "ONLY_EXTRA",
     "ROUTED_VPCS",
     "PolicyRoute",
     "RoutedVpcSpec",
@@ -24,8 +26,10 @@ __all__ = [
     "static_routes",
     "untracked_at_localnet",
     "untranslated_note",
+    "wanted_external_subnets",
 ]
 
+ONLY_EXTRA = "ovnloom.io/only-extra-external-subnets"  # on Vpcs: "true": no port in the default external Subnet
 # Low, and in the tier of NetworkPolicies: the source ranges of load balancers and all policies come first.
 _UNTRACKED, _POLICY_TIER = reserve_priority("ACL", 900, "traffic between a physical network and a router"), 2
 
@@ -70,16 +74,23 @@ def static_routes(vpc: str, view: View) -> list[StaticRoute]:
     return routed.spec.static_routes if routed else []
 
 
+def wanted_external_subnets(vpc: Any, cluster: ClusterConfig) -> list[str]:
+    """Those that the Vpc *vpc*, of any struct, is in with ``enableExternal``. They may not exist."""
+    extra = vpc.spec.extra_external_subnets
+    default = () if extra and vpc.metadata.annotations.get(ONLY_EXTRA) == "true" else (cluster.external_subnet,)
+    return list(dict.fromkeys((*default, *extra)))
+
+
 def external_subnets(vpc: str, view: View, cluster: ClusterConfig) -> list[str]:
     """The external Subnets in which the router of *vpc* has a port."""
     routed = view.get(ROUTED_VPCS, vpc)
-    names = sorted({cluster.external_subnet, *routed.spec.extra_external_subnets}) if routed else ()
+    names = wanted_external_subnets(routed, cluster) if routed else ()
     return [name for name in names if (lease := view.lease(view.vpc_ports(vpc, name)[0])) and lease.subnet == name]
 
 
 def untranslated_note(subnet: str) -> str:
     """For an SNAT rule whose Vpc has a port in the other external Subnet *subnet*."""
-    return f"hosts in Subnet {subnet} are reached directly, and see inner addresses unless there is an OvnSnatRule for that Subnet"
+    return f"hosts and OvnFips in Subnet {subnet} are reached directly, without this SNAT, and may not reply; add an OvnSnatRule there"
 
 
 def untracked_at_localnet(subnet: Subnet, mac: str, *, port: str = "") -> Iterator[Row]:

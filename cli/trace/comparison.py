@@ -244,7 +244,11 @@ class Tracer:
             trace.port = result.port = way.port  # the router's own answer came back to who asked
         if self._crosses_the_wire(way, trace, answer.node):
             trace.port, trace.tunneled = way.port, True
-        if trace.tunneled:
+        if way.ends_between_nodes and trace.verdict.passes:
+            return
+        if trace.port in way.crossings and trace.port != way.port and trace.verdict.passes:  # to a router's port on another node
+            result.agrees = all(step.verdict.passes for step in way.steps[: way.crossings[trace.port].start])
+        elif trace.tunneled:
             router_port = trace.port.removeprefix(ON_GATEWAY)
             if trace.port not in self._network.ports and router_port in self._network.router_ports:
                 result.agrees, node = way.gets_to(router_port), f"the gateway node of {router_port}"
@@ -282,7 +286,7 @@ def _alike(verdict: Verdict, other: Verdict) -> bool:
 
 
 def _same(way: PacketPath, trace: TraceResult) -> bool | None:
-    if Verdict.UNKNOWN in (way.verdict, trace.verdict):
+    if Verdict.UNKNOWN in (way.verdict, trace.verdict) or (way.ends_between_nodes and trace.verdict.passes):
         return None
     return _alike(way.verdict, trace.verdict) and (not way.verdict.passes or way.port == trace.port)
 

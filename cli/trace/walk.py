@@ -178,6 +178,7 @@ class PacketPath:
     places: list[str] = field(default_factory=list)
     last: Packet | None = None  # as it leaves the last switch, or as a router answers it
     router_ports: dict[str, int] = field(default_factory=dict)  # those that it passes, each with the number of steps before it
+    crossings: dict[str, range] = field(default_factory=dict)  # localnet ports by which it changes nodes, with the steps there
 
     @property
     def deciding(self) -> Step | None:
@@ -192,6 +193,11 @@ class PacketPath:
     def verdict(self) -> Verdict:
         step = self.deciding
         return step.verdict if step else Verdict.ALLOWED if self.port else Verdict.UNKNOWN
+
+    @property
+    def ends_between_nodes(self) -> bool:
+        """Whether it is stopped at a localnet port on its way to another node. Live traces skip that port."""
+        return any(self.steps[index] is self.deciding for steps in self.crossings.values() for index in steps)
 
     def gets_to(self, router_port: str) -> bool:
         """Whether the packet passes *router_port*, and nothing stops it before."""
@@ -320,9 +326,12 @@ class _Walk:
             return None
         if (out is not inport or out.peer) and there not in ("", self.packet.node):
             if switch.wire:  # no tunnel is used on such a switch
+                first = len(self.way.steps)
                 self._leave(switch, switch.wire)
                 self.move(there)
-                if (out := self._enter(switch, switch.wire, out)) is None:
+                out = self._enter(switch, switch.wire, out)
+                self.way.crossings[switch.wire.name] = range(first, len(self.way.steps))
+                if out is None:
                     return None
             elif not out.peer:
                 self.move(there)

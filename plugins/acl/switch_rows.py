@@ -62,6 +62,13 @@ def warnings(subnet: Subnet) -> Iterator[str]:
                 f"spec.acls[{index}]: Services, forwarded ports and replies through gateways need connection tracking, which "
                 "allow-stateless turns off; name the destinations in the match, or use allow-related"
             )
+    for index, acl in enumerate(subnet.spec.acls if subnet.spec.vlan and not subnet.spec.allow_ew_traffic else ()):
+        from_pods = ".src" not in acl.match or any(block in acl.match for block in ("/0", *map(str, subnet.blocks)))
+        if acl.direction == "from-lport" and acl.action in ("drop", "reject") and from_pods and "inport" not in acl.match:
+            yield (
+                f"spec.acls[{index}]: on a VLAN it applies again on the receiver's node, even to what a policy of the sender has allowed; "
+                "set spec.allowEWTraffic, or make it to-lport"
+            )
 
 
 def switch_rows(subnet: Subnet, to_router: str, nodes: str, view: View) -> Iterator[Row]:

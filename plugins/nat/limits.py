@@ -20,7 +20,16 @@ from ovnloom.plugins.nat.rules import (
     kind_and_name,
 )
 from ovnloom.sdk import NODES, PODS, ClusterConfig, Node, View
-from ovnloom.sdk.forwarded import Forwarded, Rival, lost_in_userspace, rivals, unserved_hosts, unserved_peers, unserved_pods
+from ovnloom.sdk.forwarded import (
+    Forwarded,
+    Rival,
+    lost_in_userspace,
+    rivals,
+    unchecked_endpoints,
+    unserved_hosts,
+    unserved_peers,
+    unserved_pods,
+)
 from ovnloom.sdk.names import POD_MTU, USERSPACE_DATAPATH
 from ovnloom.sdk.routes import external_subnets, untranslated_note
 
@@ -57,6 +66,8 @@ def _limits(translation: Translation, view: View, cluster: ClusterConfig) -> Ite
             yield f"{address} leaves with the address of {kind_and_name(fip.rule)} instead"
         yield from _untranslated(translation, view, cluster) if translation.vpc != cluster.router else ()
     yield from _shared_ports(translation, view, cluster)
+    checked = (one.spec for one in load_balancer.balancers_of(translation) if one.annotations.get(load_balancer.HEALTH_CHECK) != "false")
+    yield from filter(None, (unchecked_endpoints(spec.vip, spec.endpoints) for spec in checked))
     by_own_router = isinstance(rule, OvnFip) and not target.switch_rules and translation.vpc != cluster.router
     if not isinstance(rule, OvnSnatRule) and not by_own_router:
         yield from unserved_pods(translation.vpc, view, cluster)

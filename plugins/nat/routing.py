@@ -9,7 +9,7 @@ from typing import NamedTuple
 
 from ovnloom.plugins.nat.rules import parse_block
 from ovnloom.sdk import ClusterConfig, Kind, Object, Subnet, View, net
-from ovnloom.sdk.routes import ROUTED_VPCS, PolicyRoute, RoutedVpcSpec, StaticRoute
+from ovnloom.sdk.routes import ROUTED_VPCS, PolicyRoute, RoutedVpcSpec, StaticRoute, wanted_external_subnets
 
 _NAMES_DESTINATION = re.compile(r"\.dst\s*==(?!\s*(0\.0\.0\.0|::)/0)")
 
@@ -79,7 +79,7 @@ def routing_of(name: str, external: Subnet, target: Subnet | None, view: View, c
     """Of the Vpc *name*. If the rule's Pods are all in *target*, only the routes in its route table count."""
     vpc = view.get(ROUTED_VPCS, name)
     spec = vpc.spec if vpc else RoutedVpcSpec()
-    others = sorted({cluster.external_subnet, *spec.extra_external_subnets} - {external.metadata.name})
+    others = sorted(set(wanted_external_subnets(vpc, cluster) if vpc else ()) - {external.metadata.name})
     neighbours = [block for subnet in map(view.applied_subnet, others) if subnet for block in subnet.blocks]
     here, outward, inward = list[Route](), list[Route](), list[Route]()
     for route in _valid([route for route in spec.static_routes if target is None or route.route_table == target.spec.route_table]):

@@ -39,6 +39,7 @@ from ovnloom.sdk import (
     net,
     recorded_ip_object,
 )
+from ovnloom.sdk.forwarded import unchecked_endpoints
 from ovnloom.sdk.names import DEFAULT_PROVIDER, LOGICAL_ROUTER, LOGICAL_SWITCH
 from ovnloom.sdk.tenants import NOT_ALLOWED
 
@@ -184,6 +185,8 @@ class ServicePlugin(Plugin):
         leases = {s: lease for s in self._checked(rule, view) if (lease := view.lease(balancing.check_port(name, s)))}
         for message in unanswered(rule, vpc, view):
             view.warn(message, "NoVip")
+        if rule.checks_health and (note := unchecked_endpoints(rule.spec.vip, rule.spec.endpoints)):
+            view.warn(note, "NoHealthCheck")
         if balancing.has_namespace(rule, view):
             yield rows.rule_service(rule, vpc)
         yield from (ip_object(lease, pod=rule.service[1], namespace=rule.service[0], node="", pod_type="Vip") for lease in leases.values())

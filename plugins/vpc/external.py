@@ -38,12 +38,13 @@ from ovnloom.sdk import (
 )
 from ovnloom.sdk.names import ANNOTATION, CHASSIS, NO_ATTACHMENT, in_ovn, localnet_port, report_key
 from ovnloom.sdk.ovn import derived_mac
-from ovnloom.sdk.routes import untracked_at_localnet
+from ovnloom.sdk.routes import ONLY_EXTRA, untracked_at_localnet, wanted_external_subnets
 from ovnloom.sdk.uplinks import why_node_is_cut_off
 
 GATEWAY_LABEL = ANNOTATION + "external-gw"  # "true" on the gateway nodes of external ports
 MAX_GATEWAYS = 5  # of a port: the active one, and those that may take its place
 ETHERNET_MTU = 1500
+
 TOO_BIG = {4: "icmp4.type == 3 && icmp4.code == 4", 6: "icmp6.type == 2"}
 TOO_BIG_ROUTED = reserve_priority("Logical_Router_Policy", 29419, "an external port's ICMP errors about the MTU, where routes lead to it")
 TOO_BIG_TO_GATEWAY = reserve_priority("Logical_Router_Policy", 29418, "an external port's ICMP errors about the MTU, to other hosts")
@@ -78,9 +79,8 @@ def subnet_names(vpc: Vpc, cluster: ClusterConfig, view: View) -> Sequence[str]:
     """The external Subnets that *vpc* asks for. The cluster's default one is implied."""
     if not vpc.spec.enable_external and config_of(vpc, cluster, view) is None:
         return ()
-    default, extra = cluster.external_subnet, vpc.spec.extra_external_subnets
-    first = (default,) if not extra or view.get(SUBNETS, default) else ()
-    return tuple(dict.fromkeys((*first, *extra)))
+    extra = vpc.spec.extra_external_subnets
+    return [name for name in wanted_external_subnets(vpc, cluster) if not extra or name in extra or view.get(SUBNETS, name)]
 
 
 def ports_of(vpc: Vpc, cluster: ClusterConfig, view: View) -> list[ExternalPort]:
@@ -98,6 +98,8 @@ def problems(vpc: Vpc, cluster: ClusterConfig, view: View) -> Iterator[str]:
     """Why *vpc* does not reach an external Subnet."""
     if vpc.spec.extra_external_subnets and not vpc.spec.enable_external:
         yield "spec.extraExternalSubnets: has no effect without spec.enableExternal; set that to true or leave it out"
+    if vpc.metadata.annotations.get(ONLY_EXTRA, "true") not in ("true", "false"):
+        yield f'annotation {ONLY_EXTRA}: has no effect; write "true" or "false"'
     for name in subnet_names(vpc, cluster, view):
         field = f"spec.{'extraExternalSubnets' if name in vpc.spec.extra_external_subnets else 'enableExternal'}"
         if reason := _why_unusable(vpc, name, view):

@@ -22,7 +22,6 @@ ALLOWED = {
     "service_cidr",
     "restart_policy",  # a Pod's restartPolicy
     "NAMESPACE_DNS",  # of Python's uuid
-    "_policy", "_service", "_service_port",  # kinds of Kubernetes, to which the API server adds defaults
     "OvsQos", "OvsMirror",  # tables of a switch, which plugins fill
 }  # fmt: skip
 

@@ -120,7 +120,7 @@ def test_fragments() -> None:
 
 def test_the_configuration_page_is_complete(tmp_path: Path) -> None:
     sections = repository.sections(repository.text("docs/configuration.md"))
-    assert list(sections) == list(Config.model_fields)
+    assert list(sections) == [field.alias for field in Config.model_fields.values()]
     assert not list(settings_faults(sections["cluster"], ClusterConfig))
     default = ", ".join(str(name) for name in Config().plugins)
     assert f"`[{default}]`" in sections["plugins"]

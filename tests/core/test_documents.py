@@ -80,7 +80,8 @@ def test_the_locale_does_not_count(tmp_path: Path, locale: dict[str, str]) -> No
     path = tmp_path / "subnet.yaml"
     path.write_text(SUBNET, encoding="utf-8")
     script = (
-        "import sys; from ovnloom.cli import main, plan; main.app = lambda: print(plan.read(['-'])[0].body['metadata'],"
+        "import sys; from ovnloom.cli import main; from ovnloom.cli.plan import command as plan;"
+        " main.app = lambda: print(plan.read(['-'])[0].body['metadata'],"
         f" plan.read([{str(path)!r}])[0].body['metadata'] == plan.read([{str(path)!r}])[0].body['metadata']); main.main()"
     )
     environment = {name: value for name, value in os.environ.items() if not name.startswith(("LC_", "LANG", "PYTHONIO"))}

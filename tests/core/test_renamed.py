@@ -75,7 +75,7 @@ def test_names_of_nodes_and_attachments_are_known_by_their_older_names() -> None
     attachment = Attachment("blue.default.ovn.net1", subnets="blue.default.ovn")
     assert attachment.subnets == attachment.subnet_provider == tuple(attachment)[1] == "blue.default.ovn"
     assert names.fitting(name="x" * 80, most=63) == names.truncate_with_hash("x" * 80, 63)
-    assert View.finds is View.has_any
+    assert View.finds.__wrapped__ is View.has_any
 
 
 def test_an_older_name_says_once_what_to_use() -> None:

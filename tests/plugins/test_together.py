@@ -13,6 +13,7 @@ from ovnloom.plugins.service.model import SWITCH_LB_RULES
 from ovnloom.sdk import IPS
 from ovnloom.sdk.names import POD_MTU, USERSPACE_DATAPATH
 from ovnloom.sdk.node import NextHop, PodRoute
+from ovnloom.sdk.routes import ONLY_EXTRA
 from ovnloom.sdk.testing import FakeCluster, node, pod
 from tests.cli.test_trace import traced
 from tests.plugins.nat.test_rules import E1, E2, cluster, dnat, fip, snat
@@ -101,14 +102,14 @@ def test_an_ovnsnatrule_names_the_traffic_that_passes_it_by(cluster: FakeCluster
     cluster.apply(manifest("Vpc", "blue", staticRoutes=[DEFAULT]))
     assert not note(cluster, "s")
     cluster.apply(*physical("other", "10.8.0.0/24", tag=8), manifest("Vpc", "blue", extraExternalSubnets=["other"]))
-    assert "hosts in Subnet other are reached directly" in note(cluster, "s")
+    assert "in Subnet other are reached directly" in note(cluster, "s")
     cluster.apply(manifest("OvnEip", "o", externalSubnet="other"), manifest("OvnSnatRule", "o", ovnEip="o", vpcSubnet="blue-1"))
     assert not note(cluster, "s")
 
 
 def test_an_iptablessnatrule_says_that_no_route_leads_to_its_gateway() -> None:
     rule = manifest("IptablesSnatRule", "s", eip="e1", internalCIDR="10.0.1.0/24")
-    cluster = nat_gateway.serving(nat_gateway.eip("e1"), rule)
+    cluster = nat_gateway.serving(nat_gateway.eip("e1"), rule, manifest("Vpc", "blue", staticRoutes=[]))
     assert "no route of Vpc" in str(bytes(status_json(cluster.get(SNAT_RULES, "s"))))
     spec = cluster.get(GATEWAYS, "gw").spec
     cluster.apply(manifest("Vpc", spec.vpc, staticRoutes=[{"cidr": "0.0.0.0/0", "nextHopIP": spec.lan_ip.partition(",")[0]}]))
@@ -122,7 +123,37 @@ def test_a_default_route_does_not_make_a_cluster_ip_a_target(cluster: FakeCluste
 
 
 def test_a_switch_lb_rule_inside_a_subnet_asks_for_its_vip(cluster: FakeCluster) -> None:
-    cluster.apply(manifest("SwitchLBRule", "r", vip="10.16.0.200", selector=["app:web"], ports=[{"port": 80, "protocol": "TCP"}]))
+    cluster.apply(
+        manifest("SwitchLBRule", "r", vip="10.16.0.200", endpoints=["192.0.2.9"], ports=[{"port": 80, "targetPort": 80, "protocol": "TCP"}])
+    )
     assert "cannot resolve 10.16.0.200" in str(bytes(status_json(cluster.get(SWITCH_LB_RULES, "r"))))
     cluster.apply(manifest("Vip", "r", subnet="ovn-default", v4ip="10.16.0.200", type="switch_lb_vip"))
     assert "cannot resolve" not in str(bytes(status_json(cluster.get(SWITCH_LB_RULES, "r"))))
+
+
+def test_a_vpc_can_stay_out_of_the_default_external_subnet(cluster: FakeCluster) -> None:
+    vpc = manifest("Vpc", "blue", extraExternalSubnets=["other"], staticRoutes=[])
+    cluster.apply(*physical("other", "10.8.0.0/24", tag=8), vpc)
+    assert {"blue-external", "blue-other"} <= cluster.rows("Logical_Router_Port").keys()
+    cluster.apply({**vpc, "metadata": {"name": "blue", "annotations": {ONLY_EXTRA: "true"}}})
+    assert {"blue-external", "blue-other"} & cluster.rows("Logical_Router_Port").keys() == {"blue-other"}
+
+
+def test_listed_ipv6_endpoints_are_said_to_be_unchecked(cluster: FakeCluster) -> None:
+    cluster.apply(
+        manifest(
+            "SwitchLBRule", "r", vip="fd99::1", endpoints=["fd98::1", "fd98::2"], ports=[{"port": 80, "targetPort": 80, "protocol": "TCP"}]
+        )
+    )
+    assert "IPv6 addresses get no health checks" in told(cluster, "r")
+
+
+def test_an_egress_acl_on_a_vlan_applies_again_between_nodes(cluster: FakeCluster) -> None:
+    allow = {"direction": "from-lport", "priority": 1600, "match": 'inport == "c.lab"', "action": "allow-related"}
+    drop = {"direction": "from-lport", "priority": 1500, "match": "ip4.dst == 10.7.0.0/24", "action": "drop"}
+    cluster.apply(gateway(2), *LAB, manifest("Subnet", "lab", acls=[allow, drop]))
+    cluster.apply(pod("c", "lab", "n1"), pod("d", "lab", "n2"))
+    assert "spec.acls[1]: on a VLAN it applies again" in told(cluster, "lab")
+    assert traced(cluster, "lab/c", "lab/d:80").desired.ends_between_nodes
+    cluster.apply(manifest("Subnet", "lab", allowEWTraffic=True))
+    assert traced(cluster, "lab/c", "lab/d:80").desired.verdict.passes

@@ -10,7 +10,7 @@ from ovnloom.cli.explain.desired import DryRunResult
 from ovnloom.core.config import Config
 from ovnloom.plugins.acl.security_group import GROUPS_ANNOTATION
 from ovnloom.sdk.testing import FakeCluster, pod
-from tests.core.explain.test_pod import CLUSTER, READY
+from tests.cli.explain.test_pod import CLUSTER, READY
 from tests.plugins.acl.words import admin_policy
 
 

@@ -20,7 +20,6 @@ from ovnloom.core.plugin_host.plugins import CONTROLLER
 from ovnloom.plugins.egressgateway.model import GATEWAYS
 from ovnloom.sdk import PODS
 from ovnloom.sdk.names import ALLOW_ANY_SENDER, ALLOW_ROUTES, IP_ADDRESS
-from ovnloom.sdk.simulation.dry_run import merged
 from ovnloom.sdk.testing import FakeCluster, pod
 from ovnloom.sdk.workloads import DEPLOYMENTS
 from tests.plugins.vpc.objects import Manifest, manifest
@@ -74,7 +73,7 @@ def deployment(cluster: FakeCluster, name: str = "out") -> Any:
     document: Mapping[str, Any] = {}
     for write in cluster.writes:
         if write.key == (DEPLOYMENTS.resource, TEAM, name):
-            document = merged(document if write.verb == "patch" else {}, write.body)
+            document = write.applied or write.body
     return document
 
 

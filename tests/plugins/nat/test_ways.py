@@ -118,7 +118,7 @@ def test_an_ovnfip_wins_against_snat_for_the_same_address(cluster: FakeCluster) 
     cluster.apply(eip("e2"), snat(ovnEip="e2", vpc="blue", v4IpCidr=A), fip())
     assert translated(cluster) == {("dnat_and_snat", E1, A)} and f"{A} leaves with the address of OvnFip f" in note(cluster, "s")
     cluster.delete(OVN_FIPS, "f")
-    assert [kind for kind, _, _ in translated(cluster)] == ["snat"] and not note(cluster, "s")
+    assert [kind for kind, _, _ in translated(cluster)] == ["snat"] and "OvnFip f" not in note(cluster, "s")
 
 
 @pytest.mark.parametrize("other", [dnat(ovnEip="e2"), rule(ovnEip="e2")], ids=lambda other: other["kind"])

@@ -103,9 +103,9 @@ def test_what_its_author_takes_out_leaves_the_template() -> None:
     assert template["spec"]["nodeSelector"]["zone"] == "a" and template["metadata"]["annotations"][LOGICAL_SWITCH] == "web"
     cluster.apply(gateway(selector=[], annotations=None, affinity=None))
     template = written(cluster)["template"]
-    assert template["spec"]["nodeSelector"] == {"kubernetes.io/os": "linux", "zone": None}
-    assert template["spec"]["affinity"]["nodeAffinity"] is None and not cluster.get(GATEWAYS, "gw").status.affinity
-    assert {key for key, value in template["metadata"]["annotations"].items() if value is None} == {"team"}
+    assert template["spec"]["nodeSelector"] == {"kubernetes.io/os": "linux"} and any(write.applied for write in cluster.writes)
+    assert "nodeAffinity" not in template["spec"]["affinity"] and not cluster.get(GATEWAYS, "gw").status.affinity
+    assert "team" not in template["metadata"]["annotations"]
 
 
 def test_the_config_maps_apply_to_all_gateways() -> None:

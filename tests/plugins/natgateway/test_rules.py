@@ -9,7 +9,6 @@ import pytest
 
 from ovnloom.core.config import Config
 from ovnloom.core.desired.pod_network import checked_answer
-from ovnloom.core.kube import pod_config
 from ovnloom.core.plugin_host.loading import load
 from ovnloom.core.plugin_host.plugins import CONTROLLER
 from ovnloom.plugins.natgateway.agent import NatGatewayAgent
@@ -18,6 +17,7 @@ from ovnloom.plugins.natgateway.rules import DNAT_RULES, FIP_RULES, SNAT_RULES
 from ovnloom.plugins.natgateway.settings import NatGatewayConfig
 from ovnloom.plugins.speaker.plugin import SpeakerPlugin
 from ovnloom.sdk import IPS, POD_CONFIGS, ClusterConfig, Kind
+from ovnloom.sdk.internal import pod_configs
 from ovnloom.sdk.node import NftElement, RateLimit
 from ovnloom.sdk.testing import FakeCluster, counts
 from tests.plugins.natgateway.objects import (
@@ -197,7 +197,7 @@ def test_rules_cost_in_proportion_to_their_number(shared: bool) -> None:
 def test_a_full_gateway_keeps_every_rule_that_it_has(cluster: FakeCluster, monkeypatch: pytest.MonkeyPatch) -> None:
     apply(cluster, *(dnat(f"port{port:02}", "one", port) for port in range(1, 13)))
     before = elements(cluster)
-    monkeypatch.setattr(pod_config, "MAX_BYTES", 3600)
+    monkeypatch.setattr(pod_configs, "MAX_BYTES", 3600)
     apply(cluster, snat("too-large", "one", ",".join(f"10.1.{number}.0/24" for number in range(50))))
     assert elements(cluster) == before and "has not applied it" in problem(cluster, SNAT_RULES, "too-large")
     assert "snat/too-large" in cluster.get(GATEWAYS, "gw").status.conditions[0]["message"]

@@ -13,8 +13,8 @@ from ovnloom.plugins.underlay.model import PROVIDER_NETWORKS, VLANS
 from ovnloom.sdk import PODS, SUBNETS, Kind
 from ovnloom.sdk.names import report_key
 from ovnloom.sdk.testing import FakeCluster, cluster_with, node, pod
+from tests.cli.explain.test_pod import CLUSTER
 from tests.cli.test_trace import traced
-from tests.core.explain.test_pod import CLUSTER
 from tests.plugins.underlay.objects import in_network, network, subnet, vlan
 
 N1 = "node n1: bridge br-net1, NIC eth1, MTU 1500"

@@ -19,7 +19,7 @@ from ovnloom.core.kube.names import NETWORKS
 from ovnloom.core.kube.resource import Key
 from ovnloom.core.ovn.southbound import Binding
 from ovnloom.sdk.testing import FakeCluster, cluster_with, pod
-from tests.core.explain.test_pod import CLUSTER, RUNS, SB
+from tests.cli.explain.test_pod import CLUSTER, RUNS, SB
 from tests.plugins.acl.words import network_policy, security_group
 from tests.plugins.subnet.test_attachments import network, subnet
 

@@ -14,7 +14,7 @@ from ovnloom.core.kube.leader import Lease, LeaseSpec
 from ovnloom.core.kube.resource import Key
 from ovnloom.sdk.simulation.dry_run import messages_by_object
 from ovnloom.sdk.testing import cluster_with
-from tests.core.explain.test_pod import CLUSTER, NOW, RUNS, conditions, container, seen
+from tests.cli.explain.test_pod import CLUSTER, NOW, RUNS, conditions, container, seen
 from tests.plugins.vpc.objects import manifest, physical
 
 LEADS = {"ovn-nb-leader": "true", "ovn-sb-leader": "true", "ovn-northd-leader": "true"}
