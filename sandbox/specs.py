@@ -26,7 +26,7 @@ IMPOSSIBLE = {
     r"Traffic Distribution|Topology Hints": "the nodes are in no zones",
     r"rejected for evicted pods": "the nodes' kubelets do not watch local storage, so nothing is evicted",
     r"recreate its iptables rules": "it logs in to the nodes by SSH",
-    r"restarting (apiserver|kube-proxy)": "the API server and kube-proxy of a bed are no pods",
+    r"restarting (apiserver|kube-proxy)": "the API server and kube-proxy of the sandbox are not Pods",
     r"set TCP CLOSE_WAIT timeout": "it looks for a pod's connection to another node on the pod's own, but that goes by the tunnel",
     r"PerformanceDNS": "it makes thousands of Services, for a figure",
 }

@@ -28,6 +28,7 @@ This page has the names that most plugins need; [sdk-advanced.md](sdk-advanced.m
 """
 
 from importlib import import_module
+from importlib.util import find_spec
 from typing import TYPE_CHECKING, Any
 
 if TYPE_CHECKING:
@@ -35,6 +36,8 @@ if TYPE_CHECKING:
 else:
 
     def __getattr__(name: str) -> Any:  # a program that needs little of it has little in memory
+        if name[:1].islower() and find_spec(f"{__name__}.{name}"):
+            return import_module(f"{__name__}.{name}")
         return getattr(import_module("ovnloom.sdk.controller"), name)
 
     def __dir__() -> list[str]:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from dataclasses import dataclass, field
 
+from ovnloom.core.base.renamed import keep_older_names
 from ovnloom.core.kube.failure import Failure
 from ovnloom.core.kube.resource import Key
 from ovnloom.core.ovn.keys import DiffTarget, RowKey
@@ -36,3 +37,6 @@ class Batch:
     repairs: list[Repair] = field(default_factory=list)
     now: float = 0.0
     timers: list[tuple[float, Key]] = field(default_factory=list)
+
+
+keep_older_names(__name__, WAITING="ovnloom.core.kube.failure.WAITING")

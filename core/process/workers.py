@@ -12,6 +12,7 @@ from typing import TYPE_CHECKING
 
 import structlog
 
+from ovnloom.core.base.renamed import keep_older_names
 from ovnloom.core.kube import backoff
 from ovnloom.core.kube.cluster import CLUSTER_KEY
 from ovnloom.core.kube.failure import Failure
@@ -85,3 +86,6 @@ def _first(error: Exception) -> Exception:
     while isinstance(error, ExceptionGroup):
         error = error.exceptions[0]
     return error
+
+
+keep_older_names(__name__, **{name: f"ovnloom.sdk.node.{name}" for name in ("NodeContext", "NodeWorker")})

@@ -7,6 +7,7 @@ from collections.abc import Collection, Iterable, Iterator
 from typing import TypeAlias, TypeVar
 
 from ovnloom.core.base.multimap import Multimap
+from ovnloom.core.base.renamed import keep_older_names
 from ovnloom.core.kube.resource import Key, Kind, Object
 
 T = TypeVar("T", bound=Object)
@@ -104,3 +105,6 @@ class Readers(ReaderIndex):
 
     def of(self, token: ReadKey) -> Iterable[Key]:
         return super().of(token)
+
+
+keep_older_names(__name__, touched="changed_reads")

@@ -24,10 +24,12 @@ from ovnloom.sdk import (
     Contribution,
     Hop,
     Kind,
+    Level,
     Namespace,
     NotYet,
     Object,
     Plugin,
+    Problem,
     SpecDefault,
     Subnet,
     View,
@@ -184,7 +186,7 @@ class ServicePlugin(Plugin):
         vpc = balancing.vpc_of(rule.metadata.annotations, found, view, self.cluster.router)
         leases = {s: lease for s in self._checked(rule, view) if (lease := view.lease(balancing.check_port(name, s)))}
         for message in unanswered(rule, vpc, view):
-            view.warn(message, "NoVip")
+            view.warn(Problem(message, Level.WAITING))  # no Event: the Vip is often created with the rule
         if rule.checks_health and (note := unchecked_endpoints(rule.spec.vip, rule.spec.endpoints)):
             view.warn(note, "NoHealthCheck")
         if balancing.has_namespace(rule, view):

@@ -3,6 +3,8 @@
 from __future__ import annotations
 
 import re
+import subprocess
+import sys
 from importlib import import_module
 from pathlib import Path
 
@@ -89,3 +91,14 @@ def test_a_subnet_is_also_given_as_the_older_parameter_pool() -> None:
 
 def test_selector_sets_are_made_by_the_older_name_too() -> None:
     assert wanted("Address_Set", "shop", None, None) == selector_set("Address_Set", "shop", None, None)
+
+
+def test_each_module_of_the_sdk_can_be_the_first_import() -> None:
+    """Its lazy names hide an import cycle from the linter."""
+    script = """import sys
+for name in sys.argv[1:]:
+    __import__(f"ovnloom.{name}")
+    for loaded in [one for one in sys.modules if one.startswith("ovnloom.sdk")]:
+        del sys.modules[loaded]
+"""
+    subprocess.run([sys.executable, "-c", script, *(name for name in snapshot.modules() if name.startswith("sdk."))], check=True)

@@ -27,9 +27,10 @@ from ovnloom.core.base.errors import ConfigError
 from ovnloom.core.kube.client import Client
 from ovnloom.core.kube.kinds import SUBNETS
 from ovnloom.core.kube.names import annotation_for
+from ovnloom.core.kube.writer import Writer
 from ovnloom.core.process.admission import private_path
 from ovnloom.plugins.subnet.rows import ATTACHMENT_ANNOTATIONS
-from ovnloom.sdk import CONFIG_MAPS
+from ovnloom.sdk import CONFIG_MAPS, STATEFULSETS, Key
 from ovnloom.sdk.simulation.dry_run import merged
 from ovnloom.sdk.testing import cluster_with
 from ovnloom.sdk.workloads import DEPLOYMENTS, Deployment
@@ -89,6 +90,19 @@ class Cluster(ApiServer):
         bound = {"kind": "Pod", "apiVersion": "v1", "name": name, "uid": pod["metadata"]["uid"]}
         answer = self.request("POST", f"{SYSTEM}/serviceaccounts/{account}/token", {"spec": {"boundObjectRef": bound}})
         return str(json.loads(answer)["status"]["token"])
+
+    def apply_workload(self, token: str, workload: Any) -> str:
+        """As the controller changes one. Returns why that is refused."""
+        kind, meta = DEPLOYMENTS if workload["kind"] == DEPLOYMENTS.kind else STATEFULSETS, workload["metadata"]
+        key, kubeconfig = Key(kind.resource, meta["namespace"], meta["name"]), self.home / "kubeconfig-of-controller"
+        kubeconfig.write_text(json.dumps(self._kubeconfig(token)))
+        version = self.get(kind.path(key.namespace, key.name))["metadata"]["resourceVersion"]
+
+        async def apply() -> str:
+            async with Client.load(str(kubeconfig)) as client:
+                return (await Writer(client, {}, lambda: True).apply(kind, key, workload, version)).reason
+
+        return asyncio.run(apply())
 
     def attempt(self, token: str, verb: str, path: str, body: Any = None) -> str:
         """ "" when *token* may, else what the API server says."""
@@ -431,7 +445,7 @@ def test_egress_gateways_are_stored_and_scaled_and_get_no_privileges(installed: 
     plain = dict.fromkeys((*fixed, "bgpConf", "evpnConf"))
     for spec in ({"bgpConf": "fabric"}, {"evpnConf": "tenant"}, {**plain, "podAntiAffinity": "Preferred"}):
         controller.apply(egress.gateway(policies=[{"subnets": ["other"]}], **spec))
-    made, *changes = (write.body for write in controller.writes if write.key.resource == DEPLOYMENTS.resource)
+    made, *changes = (write.applied or write.body for write in controller.writes if write.key.resource == DEPLOYMENTS.resource)
     path, struct = f"{deployments}/out", controller.kinds[DEPLOYMENTS.resource].struct
     wait_for(
         lambda: (
@@ -439,8 +453,9 @@ def test_egress_gateways_are_stored_and_scaled_and_get_no_privileges(installed: 
             in installed.attempt(token, "POST", f"{deployments}?dryRun=All", merged(made, {"metadata": {"ownerReferences": None}}))
         )
     )
-    for verb, where, body in (("POST", deployments, made), *(("PATCH", path, {"spec": change["spec"]}) for change in changes)):
-        assert installed.attempt(token, verb, where, body) == ""
+    assert installed.attempt(token, "POST", deployments, made) == ""
+    for body in (made, *changes):
+        assert installed.apply_workload(token, body) == ""
         stored, wanted = (msgspec.convert(document, struct).spec for document in (installed.get(path), body))  # type: ignore[attr-defined]
         assert stored == wanted, "else the controller would write it again and again"
     assert len(changes) == 3 and "ovn.kubernetes.io/ip_pool" not in installed.get(path)["spec"]["template"]["metadata"]["annotations"]
@@ -479,13 +494,13 @@ def test_the_controller_writes_nat_gateways_without_privileges(installed: Cluste
     controller, speaker = nat.network(), {"enabled": True, "asn": 65000, "remoteAsn": 65001, "neighbors": ["198.51.100.1"]}
     controller.apply(gateway := nat.gateway(replicas=replicas, selector=["zone: a"], bgpSpeaker=speaker))
     controller.apply(nat.gateway(selector=[], bgpSpeaker=None))
-    written = json.dumps([write.body for write in controller.writes if write.key.resource == f"{plural}.apps"])
+    written = json.dumps([write.applied or write.body for write in controller.writes if write.key.resource == f"{plural}.apps"])
     made, change, *_ = json.loads(written.replace('"image": "ovnloom"', f'"image": "{ours["image"]}"'))
     path, only = f"{workloads}/{nat.WORKLOAD}", "only the workloads that it has made"
     foreign = merged(made, {"metadata": {"annotations": None}})
     wait_for(lambda: only in installed.attempt(token, "POST", f"{workloads}?dryRun=All", foreign))
     assert installed.attempt(ADMIN, "POST", f"{KUBE_OVN}/vpc-nat-gateways?dryRun=All&fieldValidation=Strict", gateway) == ""
-    assert installed.attempt(token, "POST", workloads, made) == installed.attempt(token, "PATCH", path, {"spec": change["spec"]}) == ""
+    assert installed.attempt(token, "POST", workloads, made) == installed.apply_workload(token, change) == ""
     pod = installed.get(path)["spec"]["template"]["spec"]
     [container] = pod["containers"]
     assert pod["nodeSelector"] == {"kubernetes.io/os": "linux"} and "volumes" not in pod
