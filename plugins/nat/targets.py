@@ -183,10 +183,12 @@ def _address_target(vpc: str, blocks: Sequence[str], fields: str, external: Subn
             raise Invalid(NotYet(f"spec.vpc: there is no Vpc {shown(vpc)} with a Subnet; name the Vpc of {' and '.join(blocks)}"))
         if not overlapping:
             inward, wanted = routing_of(vpc, external, None, view, cluster).inward, parse_block(text)
-            routes = [route for route in inward if not route.is_way_out and route.block.overlaps(wanted)]
+            routes = [route for route in inward if not route.by_source and route.block.overlaps(wanted)]
+            if is_cluster_ip := any(map(wanted.overlaps, net.networks(cluster.service_cidr))):
+                routes = [route for route in routes if not route.is_way_out]
             if not routes:
                 fix = "use an address in one of its Subnets, or add a static route to it"
-                if any(map(wanted.overlaps, net.networks(cluster.service_cidr))):
+                if is_cluster_ip:
                     fix = "a ClusterIP cannot be a target; use a RouterLBRule, or a Service of the type LoadBalancer"
                 raise Invalid(NotYet(f"{fields}: no Subnet of Vpc {vpc} has {text}; {fix}"))
             overlapping = _subnets_with(str(max(routes, key=lambda route: route.block.prefix).next_hop), vpc, view)

@@ -6,6 +6,9 @@ from typing import Any
 
 import pytest
 
+from ovnloom.cli.trace.comparison import _same
+from ovnloom.cli.trace.live import TraceResult
+from ovnloom.cli.trace.walk import Verdict
 from ovnloom.core.kube.status import status_json
 from ovnloom.plugins.natgateway.model import GATEWAYS
 from ovnloom.plugins.natgateway.rules import SNAT_RULES
@@ -120,6 +123,8 @@ def test_a_default_route_does_not_make_a_cluster_ip_a_target(cluster: FakeCluste
     to_pod = {"cidr": "0.0.0.0/0", "nextHopIP": cluster.get(IPS, "b.shop").addresses[0]}
     cluster.apply(manifest("Vpc", "blue", staticRoutes=[to_pod]), dnat(ipName="", vpc="blue", v4Ip="10.96.0.10"))
     assert "a ClusterIP cannot be a target" in told(cluster, "d")
+    cluster.apply(dnat(ipName="", vpc="blue", v4Ip="192.168.77.1"))  # any other address can be behind the Pod
+    assert any("192.168.77.1" in str(row) for row in cluster.rows("Load_Balancer").values())
 
 
 def test_a_switch_lb_rule_inside_a_subnet_asks_for_its_vip(cluster: FakeCluster) -> None:
@@ -154,6 +159,8 @@ def test_an_egress_acl_on_a_vlan_applies_again_between_nodes(cluster: FakeCluste
     cluster.apply(gateway(2), *LAB, manifest("Subnet", "lab", acls=[allow, drop]))
     cluster.apply(pod("c", "lab", "n1"), pod("d", "lab", "n2"))
     assert "spec.acls[1]: on a VLAN it applies again" in told(cluster, "lab")
-    assert traced(cluster, "lab/c", "lab/d:80").desired.ends_between_nodes
+    desired = traced(cluster, "lab/c", "lab/d:80").desired
+    assert desired.ends_between_nodes
+    assert _same(desired, TraceResult(Verdict.ALLOWED, "d.lab")) is None  # ovn-trace does not see the second node
     cluster.apply(manifest("Subnet", "lab", allowEWTraffic=True))
     assert traced(cluster, "lab/c", "lab/d:80").desired.verdict.passes
