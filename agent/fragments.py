@@ -33,6 +33,7 @@ MATCH_PORTS = {
 }
 LS_IN_PRE_ACL, LS_IN_STATEFUL, LS_OUT_PRE_ACL = 12, 29, 47
 ECMP = {"lr_in_ip_routing_ecmp": 24, "lr_in_policy_ecmp": 26}
+LS_IN_NAT_HAIRPIN, CHK_LB_HAIRPIN, CHK_LB_HAIRPIN_REPLY, CT_SNAT_HAIRPIN = 24, 68, 69, 70
 _REASSEMBLED = 240  # a table that OVN does not use
 
 _COOKIE = 0x6F766E6C6F6F6D04
@@ -46,6 +47,9 @@ _NO_PODS_PORT = {"reg13": Bits(0, 0xFFFF)}  # ports of and to routers have no zo
 _ROUTED = 1 << 0  # OVN's flags.loopback, in reg10
 _SAVED, _SEEN, _FROM_TUNNEL = 1 << 25, 1 << 26, 1 << 27  # unused there; OVN clears the flags on the way to the next switch or router
 _HOP_CHOSEN = (1 << 23, 1 << 24)  # the same, for each stage of ECMP
+_LEARNED = 1 << 22  # the same
+_HAIRPIN, _HAIRPIN_REPLY, _HAIRPIN_FOUND_BIT = 1 << 6, 1 << 12, 7  # in reg0; in reg10
+_HAIRPIN_IDLE = 600  # seconds
 _ROUTED_ELSEWHERE = {**_UNTRACKED, "reg10": Bits(_FROM_TUNNEL, _FROM_TUNNEL), **_NO_PODS_PORT}
 
 _IPV4: Match = {"eth_type": 0x0800, "ip_proto": 17, "ip_frag": Bits(1, 1)}
@@ -61,7 +65,7 @@ async def run(switch: Switch) -> None:
 
     def messages() -> bytes:
         first, *others = _marks_of_tunnels()
-        others += [*_lookups(), *_own_zone(), *_hidden_ports(), *_one_next_hop()] if switch.userspace else [*_reassembly()]
+        others += [*_lookups(), *_own_zone(), *_hidden_ports(), *_one_next_hop(), *_hairpins()] if switch.userspace else [*_reassembly()]
         mode = openflow.match_ports_of_fragments() if switch.userspace else b""
         return b"".join([mode, *map(openflow.add, [first._replace(watched=True), *others])])
 
@@ -127,6 +131,18 @@ def _one_next_hop() -> Iterator[Flow]:
     first_member = openflow.set_field("reg8", Bits(1 << 16, 0xFFFF << 16))
     for table, chosen in zip(ECMP.values(), _HOP_CHOSEN, strict=True):
         yield from _before(table, {"reg10": Bits(_ROUTED, _ROUTED | chosen)}, first_member + _flags(chosen), _PRIORITY + 1, [_IPV6])
+
+
+def _hairpins() -> Iterator[Flow]:
+    """OVN recognizes by its port that a load balancer sends a packet back to its Pod. Later fragments learn that from the first."""
+    for first, later, family in zip(_FIRST_FRAGMENTS, _LATER_FRAGMENTS, ("ipv4", "ipv6"), strict=True):
+        for found, table in ((_HAIRPIN, CHK_LB_HAIRPIN), (_HAIRPIN_REPLY, CHK_LB_HAIRPIN_REPLY)):
+            lesson = Flow(_COOKIE, _PRIORITY, {"eth_type": first["eth_type"], "ip_frag": 3}, table=table)
+            learn = openflow.learn(lesson, ("metadata", f"{family}_src", f"{family}_dst"), "reg10", _HAIRPIN_FOUND_BIT, _HAIRPIN_IDLE)
+            in_switch = {"reg0": Bits(found, found), "reg10": Bits(0, _ROUTED | _LEARNED)}
+            yield from _before(LS_IN_NAT_HAIRPIN, in_switch, learn + _flags(_LEARNED), fragments=[first])
+        tracked = {**later, "ct_state": Bits(_TRACKED, _TRACKED | _INVALID)}
+        yield Flow(_COOKIE, _PRIORITY, tracked, openflow.resubmit(CT_SNAT_HAIRPIN, ct=True), CT_SNAT_HAIRPIN)
 
 
 def _tracking(stage: str, match: Match, actions: bytes = b"") -> Iterator[Flow]:

@@ -6,7 +6,7 @@ Fields and actions are those of ovs-fields(7) and ovs-actions(7).
 from __future__ import annotations
 
 import struct
-from collections.abc import Mapping
+from collections.abc import Iterable, Mapping
 from typing import NamedTuple
 
 HELLO, ERROR, ECHO_REQUEST, ECHO_REPLY, EXPERIMENTER, FLOW_REMOVED, PACKET_OUT = 0, 1, 2, 3, 4, 11, 13
@@ -134,6 +134,27 @@ def ct(zone: int, table: int) -> bytes:
 
 def ct_clear() -> bytes:
     return _extension(43, bytes(6))
+
+
+def learn(flow: Flow, copied: Iterable[str], register: str, bit: int, idle: int) -> bytes:
+    """Adds *flow*, which also matches this packet's values of the fields *copied*, and sets *bit* of *register*.
+
+    The flow ends after *idle* seconds without a packet. Its own match must have no masks.
+    """
+    immediate, load = 1 << 13, 1 << 11
+    specs = b""
+    for name, value in flow.match.items():
+        assert isinstance(value, int)
+        bits = 2 if name == "ip_frag" else 8 * FIELDS[name][2]
+        specs += struct.pack("!H", immediate | bits) + value.to_bytes(2 * -(-bits // 16), "big") + _subfield(name)
+    specs += b"".join(struct.pack("!H", 8 * FIELDS[name][2]) + 2 * _subfield(name) for name in copied)
+    specs += struct.pack("!HH", immediate | load | 1, 1) + _subfield(register, bit)
+    return _extension(16, struct.pack("!H2xHQ2xB5x", idle, flow.priority, flow.cookie, flow.table) + specs + bytes(-len(specs) % 8))
+
+
+def _subfield(name: str, offset: int = 0) -> bytes:
+    group, number, size = FIELDS[name]
+    return struct.pack("!HBBH", group, number << 1, size, offset)
 
 
 def _stack(subtype: int, name: str) -> bytes:

@@ -104,6 +104,7 @@ async def test_services_and_policies(bed: Bed) -> None:
             *(piece(endpoint(one), of="echo", namespace="d", name=f"echo-{n}", ports=backs) for n, one in enumerate(server)),
         )
         assert not await unanswered(site, "client", vips, 54)
+        assert not await unanswered(site, "server", vips, 53), "hairpin"
         stateless = {"direction": "to-lport", "priority": 1000, "match": f"udp.dst == {closed}", "action": "allow-stateless"}
         await live.apply(
             manifest("Subnet", "s65", acls=[stateless, {**stateless, "direction": "from-lport", "match": f"udp.src == {closed}"}])
@@ -116,6 +117,7 @@ async def test_services_and_policies(bed: Bed) -> None:
             await live.apply(network_policy("one", "d", podSelector={"matchLabels": {"app": name}}, **rules))
             assert not await unanswered(site, "client", server, PORT), direction
             assert not await unanswered(site, "client", vips, 53), direction
+            assert not await unanswered(site, "server", vips, 53), direction
             site.heard.clear()
             refused = [echoed(site, "client", one, port, 2) for targets, port in ((server, closed), (vips, 54)) for one in targets]
             assert not any(await asyncio.gather(*refused)) and not site.heard, direction
