@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import shlex
+from functools import partial
 from pathlib import Path
 
 import pytest
@@ -65,7 +66,7 @@ def test_a_node_changes_its_own_chassis_only(central: Members) -> None:
 
 
 @pytest.mark.parametrize("central", [(1,)], indirect=True)
-async def test_the_node_of_a_bfd_session_or_health_check_may_report_it(central: Members) -> None:
+async def test_the_node_of_a_bfd_session_or_health_check_may_report_it(central: Members, monkeypatch: pytest.MonkeyPatch) -> None:
     """One session is on a router that is pinned to a node, the other on a port that moves. A backend moves without going down."""
     one, two = Node(central.box, "one"), Node(central.box, "two")
     wait_for(lambda: one.sbctl("chassis-add", "one", "geneve", "192.0.2.1") == "")
@@ -74,7 +75,7 @@ async def test_the_node_of_a_bfd_session_or_health_check_may_report_it(central: 
         words = (
             f"lr-add r{number} -- ls-add s{number} -- lrp-add r{number} {port} 02:00:00:00:00:0{number} 10.0.{number}.1/24"
             f" -- lsp-add s{number} to-{port} -- lsp-set-type to-{port} router -- lsp-set-options to-{port} router-port={port}"
-            f" -- create BFD logical_port={port} dst_ip=10.0.{number}.2"
+            f" -- --bfd lr-route-add r{number} 0.0.0.0/0 10.0.{number}.2 {port}"
         )
         central.nb(*words.split())
     central.nb("--wait=sb", "set", "Logical_Router", "r0", "options:chassis=one", "--", "lrp-set-gateway-chassis", "moving", "one")
@@ -84,7 +85,7 @@ async def test_the_node_of_a_bfd_session_or_health_check_may_report_it(central: 
     central.nb(*check, "--", "set", "Load_Balancer", "web", "health_check=@check", 'ip_port_mappings:"10.0.0.5"="backend:10.0.0.2"')
 
     def may_report(node: Node, port: str) -> bool:
-        table, statuses = ("Service_Monitor", ("offline", "online")) if port == "backend" else ("BFD", ("init",))
+        table, statuses = ("Service_Monitor", ("offline", "online")) if port == "backend" else ("BFD", ("down", "init"))
         row = node.sbctl("--bare", "--columns=_uuid", "find", table, f"logical_port={port}").strip()
         return all(node.sbctl("set", table, row, f"status={status}") == "" for status in statuses)
 
@@ -96,6 +97,7 @@ async def test_the_node_of_a_bfd_session_or_health_check_may_report_it(central: 
     central.nb("--wait=sb", "sync")
     move("backend", two, "two")
     assert not may_report(one, "moving") and not may_report(two, "backend"), "ovn-northd does this itself now"
+    monkeypatch.setattr(row_owners, "RESTART_AFTER", (1, 1))
     keeping = asyncio.create_task(row_owners.keep(Path(central.box.path("/tmp/run1/ovnsb_db.sock"))))
     try:
         await asyncio.to_thread(wait_for, lambda: may_report(one, "pinned") and may_report(one, "moving") and may_report(two, "backend"))
@@ -104,6 +106,9 @@ async def test_the_node_of_a_bfd_session_or_health_check_may_report_it(central: 
         move("cr-moving", two, "two")
         await asyncio.to_thread(wait_for, lambda: may_report(two, "moving"))
         assert not may_report(one, "moving") and not may_report(two, "pinned") and not may_report(two, "backend")
+        source_port = partial(two.sbctl, "--bare", "--columns=src_port", "find", "BFD", "logical_port=moving")
+        stuck = source_port()
+        await asyncio.to_thread(wait_for, lambda: source_port() != stuck)
     finally:
         keeping.cancel()
 
