@@ -3,6 +3,9 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
+from contextlib import suppress
+
+import msgspec
 
 from ovnloom.plugins.nat import load_balancer
 from ovnloom.plugins.nat.decision import Translation, decide, with_same_target
@@ -19,7 +22,7 @@ from ovnloom.plugins.nat.rules import (
     RouterLBRule,
     kind_and_name,
 )
-from ovnloom.sdk import NODES, PODS, ClusterConfig, Node, View
+from ovnloom.sdk import NODES, PODS, ClusterConfig, Pod, View
 from ovnloom.sdk.forwarded import (
     Forwarded,
     Rival,
@@ -30,7 +33,7 @@ from ovnloom.sdk.forwarded import (
     unserved_peers,
     unserved_pods,
 )
-from ovnloom.sdk.names import POD_MTU, USERSPACE_DATAPATH
+from ovnloom.sdk.names import POD_MTU, ROUTES, USERSPACE_DATAPATH
 from ovnloom.sdk.routes import external_subnets, untranslated_note
 
 
@@ -66,6 +69,7 @@ def _limits(translation: Translation, view: View, cluster: ClusterConfig) -> Ite
             yield f"{address} leaves with the address of {kind_and_name(fip.rule)} instead"
         yield from _untranslated(translation, view, cluster) if translation.vpc != cluster.router else ()
     yield from _shared_ports(translation, view, cluster)
+    yield from _routes_of_target(translation, view)
     checked = (one.spec for one in load_balancer.balancers_of(translation) if one.annotations.get(load_balancer.HEALTH_CHECK) != "false")
     yield from filter(None, (unchecked_endpoints(spec.vip, spec.endpoints) for spec in checked))
     by_own_router = isinstance(rule, OvnFip) and not target.switch_rules and translation.vpc != cluster.router
@@ -110,11 +114,18 @@ def _hosts_beside_targets(translation: Translation, view: View) -> Iterator[str]
         yield f"hosts in Subnet {name} get no reply from a target on their own VLAN; let them use its own address"
 
 
-def _node_of(translation: Translation, view: View) -> Node | None:
-    """The node of the target, if that is a Pod."""
+def _pod_of(translation: Translation, view: View) -> Pod | None:
     lease = translation.target.lease
-    pod = view.get(PODS, lease.owner.name, lease.owner.namespace) if lease and lease.owner.resource == PODS.resource else None
-    return view.get(NODES, pod.spec.node_name) if pod else None
+    return view.get(PODS, lease.owner.name, lease.owner.namespace) if lease and lease.owner.resource == PODS.resource else None
+
+
+def _routes_of_target(translation: Translation, view: View) -> Iterator[str]:
+    pod, subnet = _pod_of(translation, view), translation.target.subnet
+    if pod and subnet and subnet.routed_by_vpc:
+        with suppress(msgspec.DecodeError):  # the Pod has an Event
+            for route in msgspec.json.decode(pod.metadata.annotations.get(ROUTES, "[]"), type=list[dict[str, str]]):
+                if route.get("gw") not in subnet.spec.gateway.split(","):
+                    yield f"the rule misses what the Pod's annotation {ROUTES} sends past the router; use north_gateway instead"
 
 
 def _shared_ports(translation: Translation, view: View, cluster: ClusterConfig) -> Iterator[str]:
@@ -133,8 +144,8 @@ def _shared_ports(translation: Translation, view: View, cluster: ClusterConfig) 
 
 def _limits_of_datapath(rule: OvnFip, translation: Translation, view: View, cluster: ClusterConfig) -> Iterator[str]:
     """What does not reach the Pod, mostly UDP datagrams above the MTU."""
-    subnet, node = translation.target.subnet, _node_of(translation, view)
-    if node is None:
+    subnet, pod = translation.target.subnet, _pod_of(translation, view)
+    if pod is None or (node := view.get(NODES, pod.spec.node_name)) is None:
         return
     userspace, usual = node.metadata.annotations.get(USERSPACE_DATAPATH) == "true", node.metadata.annotations.get(POD_MTU, "")
     ipv4 = any(":" not in external_ip for external_ip, _ in translation.pairs)

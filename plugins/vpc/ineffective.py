@@ -5,12 +5,13 @@ The rest of the Vpc is applied anyway, since a Vpc is created before its Subnets
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import Iterator, Sequence
 from contextlib import suppress
 
 from ovnloom.plugins.vpc import bfd, external, peerings
 from ovnloom.plugins.vpc.model import NetworkSet, Vpc, destination
-from ovnloom.sdk import SUBNETS, ClusterConfig, Subnet, View, Wrong, net, shown
+from ovnloom.sdk import PODS, SUBNETS, ClusterConfig, Subnet, View, Wrong, config_of, net, shown
 from ovnloom.sdk.names import TRANSIT_ADDRESSES
 
 ABOVE_EGRESS, ABOVE_ALL = 29900, 31900  # priorities above the policies that plugins have for egress, and above all of theirs
@@ -45,6 +46,22 @@ def overruled_drops(vpc: Vpc) -> Iterator[str]:
             f"spec.policyRoutes[{index}].priority: this drop does not apply between Subnets, and peers, gateways, NAT rules and load "
             f"balancers may overrule it; use {ABOVE_EGRESS} or more for traffic that leaves the Vpc, or {ABOVE_ALL} for all"
         )
+
+
+def one_way_reroutes(vpc: Vpc, view: View) -> Iterator[str]:
+    """A message for each Pod that only one policy sends traffic to. Gateways of plugins see to their replies themselves."""
+    reroutes = (policy for policy in vpc.spec.policy_routes if policy.action == "reroute")
+    for hop, policies in Counter(hop for policy in reroutes for hop in policy.next_hops).items():
+        for subnet in (
+            view.overlapping_subnets(vpc.metadata.name, [net.network(hop + ("/128" if ":" in hop else "/32"))]) if policies == 1 else ()
+        ):
+            lease = view.holder(subnet.metadata.name, hop)
+            pod = view.get(PODS, lease.owner.name, lease.owner.namespace) if lease and lease.owner.resource == PODS.resource else None
+            if pod and not config_of(pod, view):
+                yield (
+                    f"spec.policyRoutes: if replies bypass the Pod at {hop}, its port drops TCP as invalid; reroute them too, "
+                    "masquerade in the Pod, or set asymmetricRouting: true for the plugin vpc"
+                )
 
 
 def _default_subnet(vpc: Vpc, view: View) -> Iterator[str]:

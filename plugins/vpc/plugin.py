@@ -8,8 +8,9 @@ from dataclasses import replace
 from ovnloom.plugins.vpc import bfd, default_gateway, explain, external, model, peerings, ports, rows, source_routes
 from ovnloom.plugins.vpc.external import ExternalPort
 from ovnloom.plugins.vpc.fields import FIELDS
-from ovnloom.plugins.vpc.ineffective import ineffective_fields, overruled_drops
+from ovnloom.plugins.vpc.ineffective import ineffective_fields, one_way_reroutes, overruled_drops
 from ovnloom.plugins.vpc.model import OVN_EIPS, PROVIDER_NETWORKS, VLANS, VPCS, Vpc
+from ovnloom.plugins.vpc.settings import VpcConfig
 from ovnloom.sdk import (
     CONDITIONED_NODES,
     CONFIG_MAPS,
@@ -24,6 +25,7 @@ from ovnloom.sdk import (
     Key,
     Kind,
     ManagedObject,
+    MapEntries,
     Object,
     Plugin,
     RowKey,
@@ -41,7 +43,7 @@ UNMANAGED = f"the label {model.UNMANAGED_ROUTER_LABEL} leaves it to another prog
 
 
 class VpcPlugin(Plugin):
-    name, if_unsupported = "vpc", FIELDS
+    name, if_unsupported, config_class = "vpc", FIELDS, VpcConfig
     supported_fields = (f"Node.label {external.GATEWAY_LABEL}",)
     cluster_object = True
     _last_checked: tuple[Vpc | None, str] = None, ""  # with its first error: each Subnet of a new Vpc asks
@@ -79,6 +81,8 @@ class VpcPlugin(Plugin):
     def desired_state(self, obj: Object, view: View) -> Iterable[Contribution]:
         if isinstance(obj, Cluster):
             yield self._default_vpc()
+            if (allowed := self.config.asymmetric_routing) is not None:
+                yield MapEntries(RowKey("NB_Global", "."), "options", {"use_ct_inv_match": str(not allowed).lower()})
         elif isinstance(obj, ConfigMap) and obj.metadata.name == default_gateway.CONFIG_MAP_NAME:
             gateways = frozenset(node.metadata.name for node in external.gateway_candidates(view, default_gateway.parse(obj.data)))
             yield from default_gateway.generated_network(obj, self.cluster, gateways, view)
@@ -205,6 +209,7 @@ class VpcPlugin(Plugin):
         """Warnings about parts of routes that have no effect. The routes are created anyway: Kube-OVN itself writes such routes."""
         yield from (message for message in model.match_errors(vpc) if isinstance(message, Warn))
         yield from map(Warn, overruled_drops(vpc))
+        yield from () if self.config.asymmetric_routing else map(Warn, one_way_reroutes(vpc, view))
         external_ports = external.ports_of(vpc, self.cluster, view)
         for index, route in enumerate(vpc.spec.static_routes):
             where = f"spec.staticRoutes[{index}]"

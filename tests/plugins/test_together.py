@@ -14,7 +14,7 @@ from ovnloom.plugins.natgateway.model import GATEWAYS
 from ovnloom.plugins.natgateway.rules import SNAT_RULES
 from ovnloom.plugins.service.model import SWITCH_LB_RULES
 from ovnloom.sdk import IPS
-from ovnloom.sdk.names import POD_MTU, USERSPACE_DATAPATH
+from ovnloom.sdk.names import IP_ADDRESS, LOGICAL_SWITCH, POD_MTU, ROUTES, USERSPACE_DATAPATH
 from ovnloom.sdk.node import NextHop, PodRoute
 from ovnloom.sdk.routes import ONLY_EXTRA
 from ovnloom.sdk.testing import FakeCluster, node, pod
@@ -164,3 +164,19 @@ def test_an_egress_acl_on_a_vlan_applies_again_between_nodes(cluster: FakeCluste
     assert _same(desired, TraceResult(Verdict.ALLOWED, "d.lab")) is None  # ovn-trace does not see the second node
     cluster.apply(manifest("Subnet", "lab", allowEWTraffic=True))
     assert traced(cluster, "lab/c", "lab/d:80").desired.verdict.passes
+
+
+def test_a_one_way_reroute_gets_a_warning(cluster: FakeCluster) -> None:
+    reroute = {"priority": 31500, "match": "ip4.src == 10.9.0.0/24", "action": "reroute", "nextHopIP": "10.16.0.77"}
+    cluster.apply(manifest("Vpc", "ovn-cluster", policyRoutes=[reroute]))
+    assert "asymmetricRouting" not in told(cluster, "ovn-cluster")
+    cluster.apply(pod("firewall", annotations={IP_ADDRESS: "10.16.0.77"}))
+    assert "if replies bypass the Pod at 10.16.0.77" in told(cluster, "ovn-cluster")
+
+
+def test_a_rule_names_routes_of_its_target_that_bypass_the_router(cluster: FakeCluster) -> None:
+    cluster.apply(manifest("Subnet", "own", vpc="blue", cidrBlock="10.9.0.0/24"))
+    for gateway_ip, bypasses in (("10.9.0.1", False), ("10.9.0.9", True)):
+        routes = f'[{{"dst": "192.0.2.0/24", "gw": "{gateway_ip}"}}]'
+        cluster.apply(pod("c", "shop", annotations={LOGICAL_SWITCH: "own", ROUTES: routes}), fip(ipName="c.shop"))
+        assert ("past the router" in note(cluster, "f")) == bypasses
