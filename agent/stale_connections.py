@@ -24,6 +24,7 @@ from typing import NamedTuple
 
 from ovnloom.agent import flow_monitor
 from ovnloom.agent.flow_monitor import ADDED, REMOVED, Pattern, Send, Update
+from ovnloom.agent.fragments import CHK_LB_HAIRPIN
 from ovnloom.agent.openflow import EXPERIMENTER, Bits, tlv
 from ovnloom.agent.ovs import Switch
 
@@ -40,10 +41,7 @@ _ETHERTYPES = (0x0800, 0x86DD)
 _GROUP = struct.pack("!HH", 22, 8)  # the action group, before its number
 _PATTERNS = (
     Pattern({"ct_state": Bits(0, _TRACKED)}),
-    *(
-        Pattern({"eth_type": ethertype, "ip_proto": socket.IPPROTO_UDP, "ct_mark": Bits(_BALANCED, _BALANCED)}, instructions=False)
-        for ethertype in _ETHERTYPES
-    ),
+    Pattern({"ct_mark": Bits(_BALANCED, _BALANCED)}, instructions=False, table=CHK_LB_HAIRPIN),
     *(Pattern({"eth_type": ethertype, "ip_proto": socket.IPPROTO_UDP, "ct_state": Bits(_NEW, _NEW)}) for ethertype in _ETHERTYPES),
 )
 _SOURCE_NAT = re.compile(rb"\0\0\x23\x20\0\x24\0\0\0\x01\0(?:[\x01\x03](.{4})|[\x04\x0c](.{16}))", re.DOTALL)  # the action nat(src=…)
@@ -57,7 +55,7 @@ class Translation(NamedTuple):
 
 
 class Backend(NamedTuple):
-    """Addresses and ports in network order."""
+    """Addresses and ports in network order. The ports are empty if the VIP is a whole address, as that of an OvnFip."""
 
     vip: bytes
     vip_port: bytes
@@ -163,9 +161,10 @@ async def run(switch: Switch) -> None:
 def _deletions(gone: Target) -> Iterator[bytes]:
     """Of a translation: for connections that went out with the external address, and for those that came in by it."""
     if isinstance(gone, Backend):
-        original = _address(_DESTINATION, gone.vip) + tlv(_DESTINATION_PORT, gone.vip_port)
-        reply = _address(_SOURCE, gone.address) + tlv(_SOURCE_PORT, gone.port)
-        yield _deletion({_ORIGINAL: original, _REPLY: reply}, socket.IPPROTO_UDP, balanced_too=True)
+        original = _address(_DESTINATION, gone.vip) + (gone.vip_port and tlv(_DESTINATION_PORT, gone.vip_port))
+        reply = _address(_SOURCE, gone.address) + (gone.port and tlv(_SOURCE_PORT, gone.port))
+        is_nat = not gone.port and gone != gone.unbalanced  # then TCP connections end too
+        yield _deletion({_ORIGINAL: original, _REPLY: reply}, 0 if is_nat else socket.IPPROTO_UDP, balanced_too=True)
         return
     internal, external = _address(_SOURCE, gone.internal), _address(_DESTINATION, gone.external)
     yield _deletion({_ORIGINAL: internal, _REPLY: external})
@@ -190,7 +189,8 @@ def _hairpin_backend(flow: Update, source: bytes) -> Backend | None:
     address, port = flow.exact("ipv4_dst", "ipv6_dst"), flow.exact("udp_dst")
     registers = [field for field in flow.fields if field.group == 1 and field.number in _REGISTERS]
     vip, vip_port = (b"".join(field.value for field in registers if field.masked == masked) for masked in (False, True))
-    is_hairpin = port and address and address == source and len(vip) == len(address) and len(vip_port) == 4
+    serves_udp = len(vip_port) == 4 if port else not flow.exact("ip_proto")
+    is_hairpin = serves_udp and address and address == source and len(vip) == len(address)
     return Backend(vip, vip_port[2:], address, port) if is_hairpin else None
 
 

@@ -107,7 +107,7 @@ def requests(site: Site, server: Server, way: WayIn | None, peer: Peer, client: 
             del every[1:]  # a node that has not seen a UDP request masquerades the reply
         if whole_address and policy != Policy.ITSELF:  # a NetworkPolicy cannot name ICMP
             every.append(Request(client, address, 0, "icmp"))
-        translated_twice = peer == Peer.TRANSLATED_POD and way in BY_NAT_GATEWAY | {WayIn.DISTRIBUTED_FIP}
+        translated_twice = peer == Peer.TRANSLATED_POD and way in BY_NAT_GATEWAY | FLOATING
         if translated_twice and site.userspace and warns_of_large_replies(site, server):
             every = [request for request in every if request.size != LARGE[Mtu.USUAL]]
         for request in every:

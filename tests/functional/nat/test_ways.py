@@ -324,6 +324,32 @@ async def test_a_udp_flow_does_not_stay_with_the_backend_of_another_vip(site: Si
             await asyncio.sleep(0.2)
 
 
+async def test_a_udp_flow_of_a_pod_ends_with_its_ovnfip(site: Site, monkeypatch: pytest.MonkeyPatch) -> None:
+    """OVN deletes the connection while a busy switch still has the cached flows that make it again."""
+    live = site.live
+    appctl = partial(live.bed.node.run, "ovs-appctl", "-t", f"{live.bed.node.home}/vswitchd.ctl")
+    monkeypatch.setattr(stale_connections, "_REVALIDATED", (3.0, 15.0))
+    await live.apply(
+        manifest("Vpc", "ovn-cluster", enableExternal=True), manifest("Subnet", "plain", cidrBlock="10.65.0.0/24,fd00:65::/64")
+    )
+    await site.start("plain", 65, web=5, client=6, other=7)
+    for name, host in (("web", 150), ("other", 151)):
+        await live.apply(address(name, "external", host), manifest("OvnFip", name, ovnEip=name, ipName=f"{name}.d"))
+    flows = [await site.flow("client", one) for one in outside("external", 150)]
+    assert all([await answer_to(flow) for flow in flows])
+    appctl("revalidator/pause")
+    try:
+        await live.ovn.delete(OVN_FIPS, "web")
+        await live.apply()
+        assert any([await answer_to(flow, 2) for flow in flows])
+    finally:
+        appctl("revalidator/resume")
+    async with asyncio.timeout(25):
+        while flows:
+            flows = [flow for flow in flows if await answer_to(flow, 2)]
+            await asyncio.sleep(0.2)
+
+
 async def test_pods_of_the_default_vpc_answer_hosts_nodes_and_pods(site: Site) -> None:
     live, fip, port = site.live, outside("external", 150), outside("public", 152)
     await live.apply(
