@@ -198,7 +198,10 @@ class Switch:
         transaction.add(_Operations(self._session_api(), operations))
         try:
             with process_metrics.transaction("Open_vSwitch"):
-                await asyncio.get_running_loop().run_in_executor(self._writer, transaction.commit)
+                await asyncio.shield(sent := asyncio.get_running_loop().run_in_executor(self._writer, transaction.commit))
+        except asyncio.CancelledError:  # the caller's undo has to see what was written
+            await asyncio.wait([sent], timeout=ATTEMPT)
+            raise
         except (RuntimeError, exceptions.TimeoutException) as error:
             raise SwitchError(f"the local switch refused: {error}") from error
 
