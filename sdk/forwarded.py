@@ -35,6 +35,7 @@ __all__ = [
     "filter_note",
     "filtered_by",
     "lost_in_userspace",
+    "narrow_subnets",
     "notes",
     "rivals",
     "unchecked_endpoints",
@@ -140,6 +141,14 @@ def unserved_peers(vpc: str, view: View) -> Iterator[str]:
             return
 
 
+def narrow_subnets(vpc: str, view: View) -> list[Subnet]:
+    """The Subnets with an ``mtu`` behind the external addresses of *vpc*: its own, and those of peers that have no external port."""
+    hub = view.get(PEERED_VPCS, vpc)
+    peers = (view.get(PEERED_VPCS, peering.remote_vpc) for peering in (hub.spec.vpc_peerings if hub else ()))
+    names = [vpc, *(peer.metadata.name for peer in peers if peer and not peer.spec.enable_external)]
+    return [subnet for name in names for subnet in view.select(SUBNETS, "vpc", name) if subnet.spec.mtu > 0 and subnet.on_router]
+
+
 def unserved_hosts(vpc: str, view: View, cluster: ClusterConfig) -> Iterator[str]:
     """A message if the router of the custom *vpc* has a port in a VLAN of Pods. It answers hosts there by that port, without NAT."""
     if vpc != cluster.router and (blocks := view.interconnected_blocks(vpc)):
@@ -162,7 +171,7 @@ def lost_in_userspace(vpc: str, view: View, *, balanced: bool, udp: bool) -> Ite
     if (node := next(view.scan(NODES_BY_DATAPATH, "datapath", "userspace"), None)) is None:
         return
     # The router's external port has the smallest MTU of the Vpc, and that datapath fails to translate the ICMP error which names it.
-    sizes = [subnet.spec.mtu for subnet in view.select(SUBNETS, "vpc", vpc) if subnet.spec.mtu] if udp else []
+    sizes = [subnet.spec.mtu for subnet in narrow_subnets(vpc, view)] if udp else []
     usual = node.metadata.annotations.get(POD_MTU, "")
     if sizes and usual.isdecimal() and min(sizes) < int(usual[:6]):
         yield f"on the userspace datapath, Pods may lose UDP packets above {min(sizes)} bytes at this address, the smallest mtu in this Vpc"

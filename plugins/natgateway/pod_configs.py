@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from typing import Any
 
 from msgspec.structs import replace
@@ -29,6 +29,7 @@ from ovnloom.sdk import (
     older_first,
     pod_config,
 )
+from ovnloom.sdk.forwarded import narrow_subnets
 from ovnloom.sdk.names import CONFIGURED_BY, in_ovn
 
 DEFAULT_ROUTES = {4: "0.0.0.0/0", 6: "::/0"}
@@ -99,17 +100,20 @@ def _routes(gateway: Gateway, view: View, cluster: ClusterConfig) -> Iterator[Ro
     subnets = [subnet for subnet in view.select(SUBNETS, "vpc", gateway.spec.vpc) if subnet.on_router and in_ovn(subnet.spec.provider)]
     in_vpc = [block for subnet in subnets for block in subnet.applied_blocks]
     # The router would tell the sender of a larger packet too, but quote an inner address that the sender does not know.
-    mtus = {block: subnet.spec.mtu for subnet in subnets if subnet.spec.mtu > 0 for block in subnet.applied_blocks}
+    mtus = {block: subnet.spec.mtu for subnet in narrow_subnets(gateway.spec.vpc, view) for block in subnet.applied_blocks}
     for block in (*net.networks(cluster.service_cidr), *in_vpc, *internal_blocks(gateway, view)):
         connected = any(own.covers(block) for own in (*lan.blocks, *outside.blocks))
         if block.version in routers and block.prefix and not connected:
-            mtu = next((size for own, size in mtus.items() if own.covers(block)), 0)
-            yield Route(str(block), INTERNAL, routers[block.version], mtu=mtu)
+            yield _into_vpc(block, routers[block.version], mtus)
     for route in gateway.spec.routes:
         block = block_of(route.cidr)
         if route.next_hop_ip in VIA_VPC_ROUTER:
-            yield from [Route(str(block), INTERNAL, routers[block.version])] if block.version in routers else ()
+            yield from [_into_vpc(block, routers[block.version], mtus)] if block.version in routers else ()
         else:
             hop = net.address(route.next_hop_ip)
             inside = any(own.contains(hop) for own in lan.blocks)
-            yield Route(str(block), INTERNAL, str(hop)) if inside else Route(str(block), EXTERNAL, str(hop), onlink)
+            yield _into_vpc(block, str(hop), mtus) if inside else Route(str(block), EXTERNAL, str(hop), onlink)
+
+
+def _into_vpc(block: net.Network, hop: str, mtus: Mapping[net.Network, int]) -> Route:
+    return Route(str(block), INTERNAL, hop, mtu=min((size for narrow, size in mtus.items() if narrow.overlaps(block)), default=0))

@@ -51,5 +51,10 @@ def unanswered(rule: SwitchLbRule, vpc: str, view: View) -> Iterator[str]:
     """Pods ask for the MAC address of a VIP inside their own Subnet, so something has to hold that address."""
     for address in rule.addresses:
         for subnet in view.overlapping_subnets(vpc, [net.network(f"{address}/{32 if address.version == 4 else 128}")]):
-            if not view.holder(name := subnet.metadata.name, str(address)):
-                yield f"spec.vip: Pods of Subnet {name} cannot resolve {address}; create a Vip of the type {BALANCED} with that address"
+            lease = view.holder(name := subnet.metadata.name, str(address))
+            vip = view.get(VIPS, lease.owner.name) if lease and lease.owner.resource == VIPS.resource else None
+            problem = f"spec.vip: Pods of Subnet {name} cannot resolve {address}"
+            if lease is None:
+                yield f"{problem}; create a Vip of the type {BALANCED} with that address"
+            elif vip and vip.spec.type != BALANCED:
+                yield f"{problem} unless a Pod holds it; recreate Vip {vip.metadata.name} with spec.type: {BALANCED}"

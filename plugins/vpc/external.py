@@ -36,6 +36,7 @@ from ovnloom.sdk import (
     reserve_priority,
     shown,
 )
+from ovnloom.sdk.forwarded import narrow_subnets
 from ovnloom.sdk.names import ANNOTATION, CHASSIS, NO_ATTACHMENT, in_ovn, localnet_port, report_key
 from ovnloom.sdk.ovn import derived_mac
 from ovnloom.sdk.routes import ONLY_EXTRA, untracked_at_localnet, wanted_external_subnets
@@ -211,7 +212,7 @@ def _mtu_options(external_port: ExternalPort, gateway_nodes: Sequence[Gateway], 
 
     The Subnet's own port would do that after NAT, and quote an inner address that the sender does not know.
     """
-    names = (subnet.metadata.name for subnet in view.select(SUBNETS, "vpc", external_port.vpc) if subnet.spec.mtu and subnet.on_router)
+    names = (subnet.metadata.name for subnet in narrow_subnets(external_port.vpc, view))
     smallest = min((subnet.spec.mtu for subnet in map(view.applied_subnet, names) if subnet and subnet.spec.mtu), default=0)
     if not smallest:
         return {}

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import replace
 
-from ovnloom.plugins.vpc import bfd, default_gateway, explain, external, model, peerings, ports, rows, source_routes
+from ovnloom.plugins.vpc import bfd, default_gateway, explain, external, model, peerings, ports, rows, shared_vlans, source_routes
 from ovnloom.plugins.vpc.external import ExternalPort
 from ovnloom.plugins.vpc.fields import FIELDS
 from ovnloom.plugins.vpc.ineffective import ineffective_fields, one_way_reroutes, overruled_drops
@@ -107,6 +107,7 @@ class VpcPlugin(Plugin):
             yield from peerings.policies(obj, subnets)
             for external_port in external_ports:
                 yield from external.contributions(external_port, obj, view)
+            yield from shared_vlans.arp_filters(external_ports, subnets, view)
 
     @hookimpl
     def status(self, obj: Object, view: View) -> Mapping[str, object] | None:

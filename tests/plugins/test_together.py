@@ -180,3 +180,17 @@ def test_a_rule_names_routes_of_its_target_that_bypass_the_router(cluster: FakeC
         routes = f'[{{"dst": "192.0.2.0/24", "gw": "{gateway_ip}"}}]'
         cluster.apply(pod("c", "shop", annotations={LOGICAL_SWITCH: "own", ROUTES: routes}), fip(ipName="c.shop"))
         assert ("past the router" in note(cluster, "f")) == bypasses
+
+
+def test_a_switch_lb_rule_names_a_vip_of_the_wrong_type(cluster: FakeCluster) -> None:
+    cluster.apply(manifest("Vip", "r", subnet="ovn-default", v4ip="10.16.0.200"))
+    ports = [{"port": 80, "targetPort": 80, "protocol": "TCP"}]
+    cluster.apply(manifest("SwitchLBRule", "r", vip="10.16.0.200", endpoints=["192.0.2.9"], ports=ports))
+    assert "recreate Vip r with spec.type" in str(bytes(status_json(cluster.get(SWITCH_LB_RULES, "r"))))
+
+
+def test_the_external_port_of_a_hub_has_the_mtu_of_its_spoke(cluster: FakeCluster) -> None:
+    for own, other, host in (("blue", "spoke", 1), ("spoke", "blue", 2)):
+        cluster.apply(manifest("Vpc", own, vpcPeerings=[{"remoteVpc": other, "localConnectIP": f"169.254.0.{host}/30"}]))
+    cluster.apply(manifest("Subnet", "narrow", vpc="spoke", cidrBlock="10.9.0.0/24", mtu=1300))
+    assert "'gateway_mtu': '1300'" in str(cluster.rows("Logical_Router_Port")["blue-external"])

@@ -350,6 +350,25 @@ async def test_a_udp_flow_of_a_pod_ends_with_its_ovnfip(site: Site, monkeypatch:
             await asyncio.sleep(0.2)
 
 
+async def test_only_the_external_port_answers_arp_on_a_shared_vlan(site: Site) -> None:
+    live, fip = site.live, outside("external", 150)[0]
+    await live.apply(
+        manifest("Vpc", "blue", enableExternal=True, extraExternalSubnets=["more"]),
+        manifest("Subnet", "inside", vpc="blue", cidrBlock="10.66.0.0/24,fd00:66::/64"),
+        manifest("Subnet", "more", vlan="external", cidrBlock="10.67.0.0/24"),
+        manifest("Subnet", "lab", vpc="blue", vlan="external", cidrBlock="10.68.0.0/24", u2oInterconnection=True),
+    )
+    await site.start("inside", 66, web=5)
+    await live.apply(address("fip", "external", 150), manifest("OvnFip", "fip", ovnEip="fip", ipName="web.d"))
+    capture, macs = await site.socket("router", socket.AF_PACKET), set()
+    capture.bind(("external", 0x0806))
+    assert all(await site.ask("router", (fip,)))
+    with suppress(BlockingIOError):
+        while arp := capture.recv(99):
+            macs |= {arp[8:14]} if arp[14:18] == ip_address(fip).packed else set()
+    assert len(macs) == 1 and "SharedVlan" in {failure.reason for failure in live.ovn.world.failures}
+
+
 async def test_pods_of_the_default_vpc_answer_hosts_nodes_and_pods(site: Site) -> None:
     live, fip, port = site.live, outside("external", 150), outside("public", 152)
     await live.apply(
