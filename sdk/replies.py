@@ -51,7 +51,8 @@ def return_paths(subnets: Iterable[Subnet], view: View, cluster: ClusterConfig) 
         subnet = view.applied_subnet(name)
         if subnet is None or name == cluster.node_switch or not in_ovn(subnet.spec.provider):
             continue
-        if subnet.reached_by_nodes(cluster.router) and view.applied_subnet(cluster.node_switch):
+        if subnet.reached_by_nodes(cluster.router) and (join := view.applied_subnet(cluster.node_switch)):
+            yield unmarked(join, DIRECT)  # with the kernel's datapath, a reply that the node forwards to another pod would keep it
             yield MapEntries(_switch(cluster.node_switch), "external_ids", {_WANTED: "true"})
             yield from marked_replies(subnet, f"pkt.mark == {_FROM_NODE}", DIRECT, view)
             yield _policy(cluster.router, _TO_NODE, f"pkt.mark == {DIRECT}", {"action": "jump", "jump_chain": _NODE_CHAIN})

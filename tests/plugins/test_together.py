@@ -194,3 +194,11 @@ def test_the_external_port_of_a_hub_has_the_mtu_of_its_spoke(cluster: FakeCluste
         cluster.apply(manifest("Vpc", own, vpcPeerings=[{"remoteVpc": other, "localConnectIP": f"169.254.0.{host}/30"}]))
     cluster.apply(manifest("Subnet", "narrow", vpc="spoke", cidrBlock="10.9.0.0/24", mtu=1300))
     assert "'gateway_mtu': '1300'" in str(cluster.rows("Logical_Router_Port")["blue-external"])
+
+
+def test_a_marked_reply_reaches_the_node_without_its_mark(cluster: FakeCluster) -> None:
+    """With the kernel's datapath the mark would survive the node, and a reply from a hostPort to a Pod elsewhere would come back to it."""
+    reroute = {"priority": 29900, "match": "ip4", "action": "reroute", "nextHopIP": "10.16.0.77"}
+    cluster.apply(manifest("Vpc", "ovn-cluster", policyRoutes=[reroute]))
+    on_join = [row for key, row in cluster.rows("QoS").items() if key.startswith("join|") and row["direction"] == "from-lport"]
+    assert [(row["match"], row["action"]) for row in on_join] == [("pkt.mark == 32", {"mark": 0})]
