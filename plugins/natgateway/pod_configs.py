@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Iterator, Sequence
 from typing import Any
 
 from msgspec.structs import replace
@@ -101,19 +101,21 @@ def _routes(gateway: Gateway, view: View, cluster: ClusterConfig) -> Iterator[Ro
     in_vpc = [block for subnet in subnets for block in subnet.applied_blocks]
     # The router would tell the sender of a larger packet too, but quote an inner address that the sender does not know.
     mtus = {block: subnet.spec.mtu for subnet in narrow_subnets(gateway.spec.vpc, view) for block in subnet.applied_blocks}
+
+    def into_vpc(block: net.Network, hop: str) -> Route:
+        """The Vpc's own Subnets have their own routes, so they do not limit a wider one."""
+        sizes = (size for narrow, size in mtus.items() if narrow.covers(block) or (block.covers(narrow) and narrow not in in_vpc))
+        return Route(str(block), INTERNAL, hop, mtu=min(sizes, default=0))
+
     for block in (*net.networks(cluster.service_cidr), *in_vpc, *internal_blocks(gateway, view)):
         connected = any(own.covers(block) for own in (*lan.blocks, *outside.blocks))
         if block.version in routers and block.prefix and not connected:
-            yield _into_vpc(block, routers[block.version], mtus)
+            yield into_vpc(block, routers[block.version])
     for route in gateway.spec.routes:
         block = block_of(route.cidr)
         if route.next_hop_ip in VIA_VPC_ROUTER:
-            yield from [_into_vpc(block, routers[block.version], mtus)] if block.version in routers else ()
+            yield from [into_vpc(block, routers[block.version])] if block.version in routers else ()
         else:
             hop = net.address(route.next_hop_ip)
             inside = any(own.contains(hop) for own in lan.blocks)
-            yield _into_vpc(block, str(hop), mtus) if inside else Route(str(block), EXTERNAL, str(hop), onlink)
-
-
-def _into_vpc(block: net.Network, hop: str, mtus: Mapping[net.Network, int]) -> Route:
-    return Route(str(block), INTERNAL, hop, mtu=min((size for narrow, size in mtus.items() if narrow.overlaps(block)), default=0))
+            yield into_vpc(block, str(hop)) if inside else Route(str(block), EXTERNAL, str(hop), onlink)

@@ -96,6 +96,15 @@ def test_routes_into_a_subnet_have_its_mtu() -> None:
     assert limited == {"10.0.2.0/24": 1300, "10.0.2.7/32": 1300}
 
 
+def test_a_wider_route_has_the_mtu_of_a_peers_subnet_only() -> None:
+    cluster = serving(routes=[{"cidr": f"10.{number}.0.0/16", "nextHopIP": "gateway"} for number in (8, 9)])
+    for own, other, number in (("blue", "spoke", 1), ("spoke", "blue", 2)):
+        cluster.apply(manifest("Vpc", own, vpcPeerings=[{"remoteVpc": other, "localConnectIP": f"169.254.0.{number}/30"}]))
+        cluster.apply(manifest("Subnet", f"narrow{number}", vpc=own, cidrBlock=f"10.{7 + number}.0.0/24", mtu=1300))
+    limited = {one.destination for one in state(cluster) if isinstance(one, PodRoute) and one.mtu}
+    assert limited == {"10.8.0.0/24", "10.9.0.0/16"}
+
+
 def test_what_its_author_takes_out_leaves_the_template() -> None:
     affinity: dict[str, Any] = {"nodeAffinity": {"preferredDuringSchedulingIgnoredDuringExecution": []}}
     cluster = serving(selector=["zone: 'a'"], annotations={"team": "x", LOGICAL_SWITCH: "db"}, affinity=affinity)
