@@ -105,8 +105,8 @@ def requests(site: Site, server: Server, way: WayIn | None, peer: Peer, client: 
         every.append(every[-1]._replace(size=LARGE[server.target.mtu]))
         if peer == Peer.ROUTED_HOST and server.target.host != Host.WORKER:
             del every[1:]  # a node that has not seen a UDP request masquerades the reply
-        if peer == Peer.ITSELF and site.userspace:
-            every.pop()  # tests/functional/test_fragments.py has hairpinned fragments
+        if (peer, way) == (Peer.ITSELF, WayIn.GATEWAY_FIP):
+            every.pop()  # a limit in the manual that no object names: some of these lose a large reply
         if whole_address and policy != Policy.ITSELF:  # a NetworkPolicy cannot name ICMP
             every.append(Request(client, address, 0, "icmp"))
         translated_twice = peer == Peer.TRANSLATED_POD and way in BY_NAT_GATEWAY | FLOATING
