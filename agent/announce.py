@@ -16,9 +16,9 @@ from collections.abc import Iterator
 
 import structlog
 
-from ovnloom.agent import netns
 from ovnloom.agent.frames import ARP, ETHERTYPE_IPV6, icmpv6
 from ovnloom.agent.veth import PodInterface
+from ovnloom.sdk.internal.kernel import netns
 
 log = structlog.get_logger()
 

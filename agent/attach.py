@@ -13,7 +13,7 @@ from functools import partial
 
 import structlog
 
-from ovnloom.agent import gateways, macvlan, neighbours, netns, ovs, result, source_routes, veth
+from ovnloom.agent import gateways, macvlan, neighbours, ovs, result, source_routes, veth
 from ovnloom.agent.announce import announce
 from ovnloom.agent.attachment import (
     ADDRESSES,
@@ -28,7 +28,6 @@ from ovnloom.agent.attachment import (
 )
 from ovnloom.agent.host import Host
 from ovnloom.agent.ip_object import IpObjects
-from ovnloom.agent.kernel import version
 from ovnloom.agent.metrics import ADDRESS, FLOWS, ROUTE, CniMetrics
 from ovnloom.agent.pod_network.pods import POD_UID, PodNetworks
 from ovnloom.agent.pod_ports import PodPorts
@@ -54,6 +53,8 @@ from ovnloom.core.kube.client import ApiError
 from ovnloom.core.kube.kinds import Pod, Subnet
 from ovnloom.core.kube.names import ALLOCATED, CONFIGURED_BY, DEFAULT_PROVIDER, LOGICAL_SWITCH, NETWORKS, ROUTED, VENDOR, in_ovn, machine_of
 from ovnloom.core.kube.pod_config import ConfiguredInterface, PodConfig
+from ovnloom.sdk.internal.kernel import netns
+from ovnloom.sdk.internal.kernel.values import version
 from ovnloom.sdk.names import PROVIDER_NETWORK, VLAN_ID, VXLAN_PORTS
 
 log = structlog.get_logger()

@@ -6,7 +6,7 @@ from collections.abc import Callable
 
 import structlog
 
-from ovnloom.agent import gateways, netns, ovs, veth
+from ovnloom.agent import gateways, ovs, veth
 from ovnloom.agent.attach import Attaching
 from ovnloom.agent.attachment import CONTAINER, MADE_WITH, NETWORK, PublishedAttachment, attachment_of
 from ovnloom.agent.pod_ports import PodPorts
@@ -28,6 +28,7 @@ from ovnloom.core.kube.client import ApiError
 from ovnloom.core.kube.kinds import Pod
 from ovnloom.core.kube.names import DEFAULT_PROVIDER, VENDOR, machine_of
 from ovnloom.core.kube.resource import Metadata
+from ovnloom.sdk.internal.kernel import netns
 
 log = structlog.get_logger()
 

@@ -16,8 +16,9 @@ from contextlib import ExitStack, suppress
 from dataclasses import dataclass
 from pathlib import Path
 
-from ovnloom.agent import forwarding, netns, nft
+from ovnloom.agent import forwarding, nft
 from ovnloom.core.desired.host import NODE_LINK
+from ovnloom.sdk.internal.kernel import netns, nftables
 
 LOST_AFTER = 2.0  # seconds. A veth delivers within the sender's system call
 _NOT_FIREWALLS = (nft.TABLE, "kube-proxy")  # beginnings of the names of tables
@@ -45,7 +46,7 @@ class Table:
 
 def tables() -> tuple[Table, ...]:
     """The filter tables of other firewalls. Blocking. Raises ``OSError``."""
-    chains = (entry.get("chain", {}) for entry in json.loads(nft.run("-j", "list", "chains"))["nftables"])
+    chains = (entry.get("chain", {}) for entry in json.loads(nftables.run("-j", "list", "chains"))["nftables"])
     hooked = {(c["family"], c["table"]) for c in chains if c.get("hook") in ("input", "forward") and c["family"] in ("ip", "ip6", "inet")}
     found = [_saved(program) for program in sorted(forwarding.legacy_tables())]
     for family, name in sorted(hooked):
@@ -55,7 +56,7 @@ def tables() -> tuple[Table, ...]:
         if family in _IPTABLES and name == "filter":
             with suppress(OSError):  # a table of nft's with this name
                 saved = _saved(_IPTABLES[family])
-        found.append(saved if saved and saved.text else Table(("nft", "-f", "-"), nft.run("-s", "list", "table", family, name)))
+        found.append(saved if saved and saved.text else Table(("nft", "-f", "-"), nftables.run("-s", "list", "table", family, name)))
     return tuple(found)
 
 

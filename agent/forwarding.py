@@ -18,7 +18,8 @@ from typing import Any, NamedTuple, TypeAlias
 
 import structlog
 
-from ovnloom.agent import netns, nft
+from ovnloom.agent import nft
+from ovnloom.sdk.internal.kernel import netns, nftables
 
 log = structlog.get_logger()
 
@@ -132,18 +133,18 @@ def open_nftables(links: Iterable[str]) -> dict[Chain, str]:
 
     def read(chain: Chain) -> list[Rule]:
         if chain not in known:
-            listed = json.loads(nft.run("-j", "list", "chain", *chain))["nftables"]
+            listed = json.loads(nftables.run("-j", "list", "chain", *chain))["nftables"]
             known[chain] = [entry["rule"] for entry in listed if "rule" in entry]
         return known[chain]
 
     reasons = {}
-    for chain, drops in base_chains(nft.run("-j", "list", "chains")).items():
+    for chain, drops in base_chains(nftables.run("-j", "list", "chains")).items():
         reasons[chain] = ""
         try:
             if commands := nft_commands(chain, drops, read, links):
                 log.info("forwarding.written", chain=str(chain), rules=commands)
-                nft.run("-f", "-", text="\n".join([*commands, ""]))
-        except nft.NftError as error:  # a table may have an owner that lets nobody else change it: firewalld's has
+                nftables.run("-f", "-", text="\n".join([*commands, ""]))
+        except nftables.NftError as error:  # a table may have an owner that lets nobody else change it: firewalld's has
             reasons[chain] = str(error)
     return reasons
 

@@ -12,11 +12,12 @@ from dataclasses import replace
 
 import structlog
 
-from ovnloom.agent import netns, ovs, veth
+from ovnloom.agent import ovs, veth
 from ovnloom.agent.attachment import POD_INTERFACE, PublishedAttachment
-from ovnloom.agent.kernel import version
 from ovnloom.agent.request import INTERFACE, CniError
 from ovnloom.core.desired.host import Route
+from ovnloom.sdk.internal.kernel import netns
+from ovnloom.sdk.internal.kernel.values import version
 
 log = structlog.get_logger()
 

@@ -6,17 +6,17 @@ Nothing is polled. Only after a failed write it tries again after a pause.
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Callable, Container, Iterable, Mapping, Set
+from collections.abc import Callable, Iterable, Mapping, Set
 from contextlib import suppress
+from functools import partial
 from itertools import chain
 from pathlib import Path
 from typing import TypeVar
 
 import structlog
 
-from ovnloom.agent import forwarding, kernel, netns, nft
-from ovnloom.agent.diff import Writes, excessive_mtu, kernel_writes, network_mtu, switch_writes, tunnel_writes
-from ovnloom.agent.netlink.rtnetlink import NETFILTER, Netlink
+from ovnloom.agent import forwarding, kernel, nft
+from ovnloom.agent.diff import excessive_mtu, network_mtu, switch_writes, tunnel_writes
 from ovnloom.agent.notifications import Notifications
 from ovnloom.agent.one_armed_routers import OneArmedRouters
 from ovnloom.agent.ovs import Operation, Switch, SwitchError, next_cfg
@@ -25,6 +25,7 @@ from ovnloom.agent.traffic import netem_removals, traffic_writes
 from ovnloom.agent.uplink import vswitchd
 from ovnloom.core.base.wait import Signal
 from ovnloom.core.desired.host import (
+    MAIN_TABLE,
     Address,
     Forwarded,
     HostState,
@@ -34,11 +35,12 @@ from ovnloom.core.desired.host import (
     OneArmedRouter,
     OvsPort,
     Route,
-    Sysctl,
     Translation,
     TunnelAddress,
 )
 from ovnloom.core.kube import backoff
+from ovnloom.sdk.internal.kernel import netns, nftables
+from ovnloom.sdk.internal.kernel.rtnetlink import NETFILTER, Netlink
 
 log = structlog.get_logger()
 
@@ -88,7 +90,7 @@ class Host:
         self._table = ""  # ``_text`` without the rules that nft refuses
         self._refused_rules: list[str] = []  # those that nft refuses
         self._forwarded = self._legacy = frozenset[str]()
-        self._printed = ""  # ``_table`` as nft prints it
+        self._nftables = nftables.NftTables(f"inet {nft.TABLE}")
         self._notifications = Notifications(self.changed, self._firewall_changed, self._rulesets_changed)
         self._seen: object = None  # of the switch, what concerns the node itself
         self._seen_traffic = 0
@@ -219,7 +221,7 @@ class Host:
         if refused and refused != self._refused_by_switch:
             log.warning("switch.refused", reasons=refused)
         self._refused_by_switch = refused
-        return self._blocked(lambda some: switch_writes(some, self._switch, self.mtu), values) if writes.blocked else []
+        return self._blocked(writes.blocked)
 
     async def _commit_apart(self, units: Mapping[Name, list[Operation]]) -> dict[Name, SwitchError]:
         """Commits *units* together, or each alone if the switch refuses that. Returns why some of them were refused.
@@ -240,11 +242,12 @@ class Host:
                 refused[name] = error
         return refused
 
-    def _blocked(self, writes: Callable[[list[HostState]], Writes], values: list[HostState]) -> list[str]:
-        """The blocked writes that the node needs to be ready. The others are added to ``package_errors``."""
-        needed, of_pods = writes(self._needed(values)).blocked, self._of_pods()
-        of_node = writes([value for value in values if value.key not in of_pods]).blocked
-        self.package_errors += [message for message in of_node if message not in needed]
+    def _blocked(self, messages: Mapping[str, str]) -> list[str]:
+        """Of *messages* by key, those that keep the node from being ready. Those of packages are added to ``package_errors``."""
+        of_pods, of_packages = self._of_pods(), self._of_packages()
+        of_node = {key: message for key, message in messages.items() if key not in of_pods}
+        needed = list(dict.fromkeys(message for key, message in of_node.items() if key not in of_packages))
+        self.package_errors += dict.fromkeys(message for message in of_node.values() if message not in needed)
         return needed
 
     def _needed(self, values: Iterable[State]) -> list[State]:
@@ -267,33 +270,28 @@ class Host:
 
     async def _apply_to_kernel(self, values: list[HostState]) -> list[str]:
         links = {v.name for v in values if isinstance(v, Link)} | {v.link for v in values if isinstance(v, Address | Route) and v.link}
-        settings = {v.path for v in values if isinstance(v, Sysctl)}
         tunnel = self._switch.external_ids.get("ovn-encap-ip", "").split(",")[0]
         further = {v.address for v in values if isinstance(v, TunnelAddress)}
-        state = await netns.in_thread(lambda: kernel.read_state(links, settings, tunnel, further))
-        self.tunnel_link = state.tunnel
-        self._notifications.links = frozenset({*links, state.tunnel}) if state.tunnel else frozenset()
-        self.mtu = network_mtu(self._configured_mtu, state.mtu, self._switch.external_ids)
-        self.package_errors += excessive_mtu(self._configured_mtu, state.largest_mtu, self._switch.external_ids)
-        if missing := sorted(further - state.tunnel_addresses):
+        state = await netns.in_thread(lambda: kernel.read_tunnels(tunnel, further))
+        self.tunnel_link = state.link
+        self._notifications.links = frozenset({*links, state.link}) if state.link else frozenset()
+        self.mtu = network_mtu(self._configured_mtu, min(state.mtus), self._switch.external_ids)
+        self.package_errors += excessive_mtu(self._configured_mtu, max(state.mtus), self._switch.external_ids)
+        if missing := sorted(further - state.further):
             log.warning("tunnels.missing", addresses=missing, reason="no device of this node that is up has them")
         # only addresses that are here: with one of another node, OVN would take this node's tunnels for that one's
-        await self._switch.commit(tunnel_writes(state.tunnel_addresses, self._switch.external_ids))
-        writes = kernel_writes(values, state, self.mtu, self._switch.userspace)
-        refused = []
-        if writes.count:
-            self.kernel_writes += writes.count
-            log.info("kernel.written", set=[v.key for v in writes.ensure], removed=[v.key for v in writes.remove])
-            optional = self._of_pods() | self._of_packages()
-            refused = await netns.in_thread(lambda: _write(writes, optional))
-        self._report_refused(refused)
-        return self._blocked(lambda some: kernel_writes(some, state, self.mtu, self._switch.userspace), values) if writes.blocked else []
-
-    def _report_refused(self, reasons: list[str]) -> None:
-        """They are tried again whenever the node's network changes."""
-        if reasons and reasons != self._refused:
-            log.warning("kernel.refused", reasons=reasons)
-        self._refused = reasons
+        await self._switch.commit(tunnel_writes(state.further, self._switch.external_ids))
+        outcome = await netns.in_thread(lambda: kernel.reconcile(values, self.mtu, userspace=self._switch.userspace))
+        if outcome.written:
+            self.kernel_writes += len(outcome.written)
+            log.info("kernel.written", changed=outcome.written)
+        optional = {*self._of_pods(), *self._of_packages(), *(v.key for v in values if isinstance(v, Route) and v.table != MAIN_TABLE)}
+        if fatal := [reason for key, reason in outcome.refused.items() if key not in optional]:
+            raise OSError(fatal[0])
+        if (refused := list(outcome.refused.values())) and refused != self._refused:
+            log.warning("kernel.refused", reasons=refused)
+        self._refused = refused  # they are tried again whenever the node's network changes
+        return self._blocked(outcome.blocked)
 
     async def _apply_firewall(self, values: list[HostState]) -> None:
         rules = [v for v in values if isinstance(v, NftSet | NftRule)]
@@ -303,17 +301,13 @@ class Host:
         if (text, forwarded, legacy) == (self._text, self._forwarded, self._legacy) and not self._firewall_dirty:
             return
         if text != self._text:
-            try:
-                self._table, self._printed, self._refused_rules = text, await nft.printed(text), []
-            except nft.NftError:
-                await self._leave_out_refused(rules)
+            self._table, self._refused_rules = await netns.in_new(partial(self._acceptable, rules, self._needed(rules)))
             self._text = text
         self._firewall_dirty = False
         try:
-            if await nft.current_table() != self._printed:
+            if await netns.in_thread(lambda: self._nftables.apply(self._table)):
                 self.firewall_writes += 1
                 log.info("firewall.written", rules=text.count("masquerade"))
-                await nft.replace(self._table)
             self._notifications.chains = await forwarding.allow_forwarding(forwarded)
             self._forwarded, self._legacy = forwarded, legacy
         except OSError:
@@ -332,25 +326,19 @@ class Host:
             await netns.in_thread(forget)
             self._translations = wanted
 
-    async def _leave_out_refused(self, rules: list[NftSet | NftRule]) -> None:
-        """Leaves out what nft refuses. Raises ``NftError`` if the node needs it."""
-        taken = self._needed(rules)
-        table, refused = nft.render(taken), list[str]()
-        printed = await nft.printed(table)
-        for value in sorted((rule for rule in rules if rule not in taken), key=lambda rule: isinstance(rule, NftRule)):
-            tried = nft.render([*taken, value])
+    def _acceptable(self, rules: list[NftSet | NftRule], needed: list[NftSet | NftRule]) -> tuple[str, list[str]]:
+        """The table without the *rules* that nft refuses, and why it does. Raises ``NftError`` for one of *needed*. Blocking."""
+        with suppress(nftables.NftError):
+            if len(needed) < len(rules):
+                self._nftables.check(nft.render(rules))
+            return nft.render(rules), []
+        taken, refused = list(needed), []
+        self._nftables.check(nft.render(taken))
+        for value in sorted((rule for rule in rules if rule not in needed), key=lambda rule: isinstance(rule, NftRule)):
             try:
-                printed = await nft.printed(tried)
-            except nft.NftError as error:
+                self._nftables.check(nft.render([*taken, value]))
+                taken.append(value)
+            except nftables.NftError as error:
                 refused.append(f"{value.key}: {str(error).splitlines()[0]}")
                 log.warning("rule.refused", reason=refused[-1])
-            else:
-                table = tried
-                taken.append(value)
-        self._table, self._printed, self._refused_rules = table, printed, refused
-
-
-def _write(writes: Writes, optional: Container[str]) -> list[str]:
-    refused = kernel.ensure(writes.ensure, optional)
-    kernel.remove(writes.remove)
-    return refused
+        return nft.render(taken), refused

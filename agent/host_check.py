@@ -9,10 +9,11 @@ from contextlib import suppress
 
 import structlog
 
-from ovnloom.agent import firewall_probe, netns
+from ovnloom.agent import firewall_probe
 from ovnloom.agent.firewall_probe import Table, Tunnel
 from ovnloom.core.base.wait import Signal
 from ovnloom.core.kube.kinds import Node, readable
+from ovnloom.sdk.internal.kernel import netns
 from ovnloom.sdk.names import TUNNEL_ADDRESSES, TUNNEL_OVERHEAD
 
 log = structlog.get_logger()

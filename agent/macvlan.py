@@ -9,9 +9,9 @@ from collections.abc import Collection, Iterable
 from pyroute2 import IPRoute
 from pyroute2.netlink.exceptions import NetlinkError
 
-from ovnloom.agent import kernel
 from ovnloom.agent.veth import PodInterface
 from ovnloom.core.base.net import Network, contains
+from ovnloom.sdk.internal.kernel.reconcile import PROTOCOL, Kernel
 
 
 def mac_for(pod_uid: str, interface: str) -> str:
@@ -19,15 +19,12 @@ def mac_for(pod_uid: str, interface: str) -> str:
     return (b"\x0a" + hashlib.sha256(f"{pod_uid}/{interface}".encode()).digest()[:5]).hex(":")
 
 
-@kernel.consistent
 def nic_in(blocks: Collection[Network]) -> str:
     """The device of the node that is up and has an address in one of *blocks*; empty if there is none."""
     cidr = ",".join(map(str, blocks))
-    with IPRoute() as netlink:
-        up, loopback = 0x1, 0x8
-        names = {link["index"]: link.get("IFLA_IFNAME") for link in netlink.get_links() if link["flags"] & (up | loopback) == up}
-        inside = [message["index"] for message in netlink.get_addr() if cidr and contains(cidr, message.get("IFA_ADDRESS"))]
-    return next((str(names[index]) for index in inside if index in names), "")
+    with Kernel(PROTOCOL) as kernel:
+        inside = (kernel.devices[held.link] for held in kernel.addresses() if cidr and contains(cidr, held.address.partition("/")[0]))
+        return next((device.name for device in inside if device.up and not device.loopback), "")
 
 
 def create(interface: PodInterface, namespace: int) -> None:
@@ -46,8 +43,7 @@ def create(interface: PodInterface, namespace: int) -> None:
 
 def delete(names: Iterable[str]) -> None:
     """Deletes those of them that are macvlans. Runs in the pod's namespace."""
-    with IPRoute() as netlink:
-        for name in names:
-            for index in netlink.link_lookup(ifname=name):
-                if netlink.get_links(index)[0].get(("IFLA_LINKINFO", "IFLA_INFO_KIND")) == "macvlan":
-                    netlink.link("del", index=index)
+    with Kernel(PROTOCOL) as kernel:
+        for name in kernel.devices.keys() & names:
+            if kernel.devices[name].kind == "macvlan":
+                kernel.delete_link(name)

@@ -11,9 +11,9 @@ import sys
 from collections.abc import Callable
 from contextlib import ExitStack
 
-from ovnloom.agent.netlink.rtnetlink import NETFILTER
-from ovnloom.agent.netlink.subscriptions import ADDRESSES, LINKS, NETCONF, NFTABLES, ROUTES, RULES, listen, subscribe
 from ovnloom.agent.nft import TABLE
+from ovnloom.sdk.internal.kernel.rtnetlink import NETFILTER
+from ovnloom.sdk.internal.kernel.subscriptions import ADDRESSES, LINKS, NETCONF, NFTABLES, ROUTES, RULES, listen, subscribe
 
 _OURS = TABLE.encode() + b"\0"
 # linux/netfilter/nf_tables.h: of a chain that is made or gets another policy, NFTA_HOOK_HOOKNUM (NF_INET_FORWARD) and the head of

@@ -14,7 +14,7 @@ from pathlib import Path
 
 import structlog
 
-from ovnloom.agent import netns, veth
+from ovnloom.agent import veth
 from ovnloom.agent.announce import announce
 from ovnloom.agent.pod_network.desired import DesiredState
 from ovnloom.agent.pod_network.reconciler import Reconciler
@@ -22,6 +22,7 @@ from ovnloom.core.desired.host import BRIDGE, Address, OneArmedRouter, OvsPort, 
 from ovnloom.core.desired.pod_network import NextHop, NftChain, PodNetworkState, PodRoute, checked_answer
 from ovnloom.core.kube.names import VENDOR
 from ovnloom.sdk.internal.host_rules import reflect_bfd
+from ovnloom.sdk.internal.kernel import netns
 
 log = structlog.get_logger()
 

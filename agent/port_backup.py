@@ -13,11 +13,12 @@ from pathlib import Path
 import msgspec
 import structlog
 
-from ovnloom.agent import netns, ovs, veth
+from ovnloom.agent import ovs, veth
 from ovnloom.agent.pod_ports import PodPorts
 from ovnloom.core.base.wait import Signal
 from ovnloom.core.desired.host import BRIDGE
 from ovnloom.core.kube.names import VENDOR
+from ovnloom.sdk.internal.kernel import netns
 
 log = structlog.get_logger()
 

@@ -10,152 +10,94 @@ from __future__ import annotations
 import errno
 from collections import defaultdict
 from collections.abc import Collection, Iterable, Iterator, Mapping
-from contextlib import contextmanager
 from dataclasses import replace
-from typing import Any, NamedTuple
 
 import structlog
-from pyroute2 import IPRoute
-from pyroute2.netlink.exceptions import NetlinkError
 
-from ovnloom.agent import kernel
 from ovnloom.agent.request import INTERFACE
 from ovnloom.core.base.net import network
-from ovnloom.core.desired.host import MAIN_TABLE, Route
-from ovnloom.core.desired.pod_network import block
+from ovnloom.core.desired.host import MAIN_TABLE, Address, Link, Route
+from ovnloom.core.desired.pod_network import PodRoute, block
+from ovnloom.sdk.internal.kernel.reconcile import PROTOCOL, Kernel
+from ovnloom.sdk.internal.kernel.routes import with_hops
+from ovnloom.sdk.internal.kernel.rules import UNSET, RoutingRule
+from ovnloom.sdk.internal.kernel.settings import write_sysctl
+from ovnloom.sdk.internal.kernel.values import DEFAULT, version
 
 log = structlog.get_logger()
 
 TABLES = 111000  # plus the index of an interface: its table. The kernel empties it when the interface goes
 FIRST, FURTHER = 111, 112  # the device groups (ip-link(8)) of eth0 and of the other interfaces
 _TO_SIBLING, _MAIN, _OWN = 32763, 32764, 32765  # priorities: just before the main table, so after all rules of the pod and of other plugins
-_UNSET = 0xFFFFFFFF
 
 
-class _Rule(NamedTuple):
-    """*source* is a block. ``suppress_…`` reject a route of *table*: by its device's group, and if its prefix is no longer than this."""
-
-    priority: int
-    source: str
-    table: int
-    destination: str = ""
-    suppress_ifgroup: int = _UNSET
-    suppress_prefixlen: int = _UNSET
-    incoming: str | None = "lo"  # the pod's own packets
+def table_of(kernel: Kernel, name: str) -> int:
+    return TABLES + kernel.links.index(name)
 
 
 def add_first(gateways: Iterable[str]) -> None:
     """Gives ``eth0`` its table. Call it before a further interface can take the default route. *gateways* count if it has none."""
-    with _netlink() as netlink:
-        for index in netlink.link_lookup(ifname=INTERFACE):
-            if netlink.get_links(index)[0].get("IFLA_GROUP") != FIRST:
-                _fill_table(netlink, INTERFACE, FIRST, gateways, _main_routes(netlink, {index: INTERFACE})[index])
+    with Kernel(PROTOCOL) as kernel:
+        if INTERFACE in kernel.devices and kernel.devices[INTERFACE].group != FIRST:
+            _fill_table(kernel, INTERFACE, gateways, _main_routes(kernel)[INTERFACE])
+            kernel.set_link(Link(INTERFACE), group=FIRST)
 
 
 def add_further(name: str, addresses: Collection[str], gateways: Iterable[str], routes: Iterable[Route]) -> None:
     """Gives the interface *name* its table, and all interfaces their rules. *addresses* have prefix lengths.
 
     Another CNI plugin may be about to give it these *addresses* and *routes*. If it has not made the device yet, nothing is done.
+    Rules of an interface that is gone have no effect, and stay until this is called.
     """
-    with _netlink() as netlink:
-        for index in netlink.link_lookup(ifname=name):
-            own = [*(Route(str(network(address)), name) for address in addresses), *routes]
-            netlink.link("set", index=index, state="up")
-            _fill_table(netlink, name, FURTHER, gateways, own)
-            links = [link for link in kernel.consistent(netlink.get_links)() if link.get("IFLA_GROUP") in (FIRST, FURTHER)]
-            groups = {link["index"]: link.get("IFLA_GROUP") for link in links}
-            sources = _sources(_addresses(netlink) | {index: list(addresses)})
-            all_routes = _main_routes(netlink, {link["index"]: link.get("IFLA_IFNAME") for link in links}) | {index: own}
-            _set_rules(netlink, set(_rules(groups, sources, all_routes)))
-
-
-@contextmanager
-def _netlink() -> Iterator[Any]:
     try:
-        with IPRoute() as netlink:
-            yield netlink
-    except NetlinkError as error:
-        if error.code not in (errno.EOPNOTSUPP, errno.EAFNOSUPPORT):
-            raise OSError(error.code, f"routing rules in the pod: {error.args[1]}") from error
+        with Kernel(PROTOCOL) as kernel:
+            if name not in kernel.devices:
+                return
+            own = [with_hops(route) for route in (*(Route(address, name) for address in addresses), *routes)]
+            kernel.set_link(Link(name), group=FURTHER)
+            _fill_table(kernel, name, gateways, own)
+            groups = {link.name: link.group for link in kernel.devices.values() if link.group in (FIRST, FURTHER)} | {name: FURTHER}
+            held = [*(one for one in kernel.addresses(only_global=True) if one.link != name), *(Address(name, text) for text in addresses)]
+            kernel.set_rules(dict.fromkeys(_rules(kernel, groups, held, _main_routes(kernel) | {name: own}), "routing rules in the pod"))
+    except OSError as error:
+        if error.errno not in (errno.EOPNOTSUPP, errno.EAFNOSUPPORT):
+            raise
         log.warning("pod.no_source_routes", reason="the kernel has no policy routing")
 
 
-def _fill_table(netlink: Any, name: str, group: int, gateways: Iterable[str], routes: Iterable[Route]) -> None:
-    index = netlink.link_lookup(ifname=name)[0]
-    defaults = (Route(kernel.DEFAULT[kernel.version(gateway)], name, gateway) for gateway in gateways)
-    by_destination = {route.destination: replace(route, table=TABLES + index) for route in (*defaults, *routes)}
-    for reason in kernel.ensure(sorted(by_destination.values(), key=lambda route: bool(route.gateway))):  # a gateway needs a route itself
+def _fill_table(kernel: Kernel, name: str, gateways: Iterable[str], routes: Iterable[PodRoute]) -> None:
+    defaults = (with_hops(Route("default", name, gateway)) for gateway in gateways)
+    kernel.add_routes({route.destination: replace(route, table=table_of(kernel, name)) for route in (*defaults, *routes)})
+    for reason in kernel.take_errors():
         log.warning("pod.source_route_refused", interface=name, reason=reason)
-    kernel.write_sysctl(f"net/ipv4/conf/{name}/arp_filter", "1")  # of two interfaces in one Subnet, only the address's own answers
-    netlink.link("set", index=index, group=group)
+    write_sysctl(f"net/ipv4/conf/{name}/arp_filter", "1")  # of two interfaces in one Subnet, only the address's own answers
 
 
-def _rules(groups: Mapping[int, int], sources: Mapping[int, Collection[str]], routes: Mapping[int, Collection[Route]]) -> Iterator[_Rule]:
-    """All by the index of the interface. A rule can reject one group only, so the routes of other further interfaces are listed."""
-    for index, group in groups.items():
-        siblings = [other for other in groups if other != index and groups[other] == group]
-        for source in sources.get(index, ()):
-            version = kernel.version(source)
-            taken = {route.destination for other in siblings for route in routes[other] if kernel.version(route.destination) == version}
-            yield from (_Rule(_TO_SIBLING, source, TABLES + index, to) for to in taken - {kernel.DEFAULT[version]})
-            too_short = 0 if kernel.DEFAULT[version] in taken else _UNSET
-            yield _Rule(_MAIN, source, MAIN_TABLE, "", FURTHER if group == FIRST else FIRST, too_short)
-            yield _Rule(_OWN, source, TABLES + index)
+def _rules(
+    kernel: Kernel, groups: Mapping[str, int], addresses: Collection[Address], routes: Mapping[str, Collection[PodRoute]]
+) -> Iterator[RoutingRule]:
+    """A rule can reject one group only, so the routes of other further interfaces are listed."""
+    for address in (address for address in addresses if address.link in groups):
+        name, family = address.link, version(address.address)
+        own = RoutingRule(family, _OWN, table_of(kernel, name), _source(address, addresses), incoming="lo")  # lo: not what it forwards
+        siblings = [other for other in groups if other != name and groups[other] == groups[name]]
+        taken = {route.destination for other in siblings for route in routes[other] if version(route.destination) == family}
+        yield from (replace(own, priority=_TO_SIBLING, destination=to) for to in taken - {DEFAULT[family]})
+        other_group, too_short = FURTHER if groups[name] == FIRST else FIRST, 0 if DEFAULT[family] in taken else UNSET
+        yield replace(own, priority=_MAIN, table=MAIN_TABLE, suppress_ifgroup=other_group, suppress_prefixlen=too_short)
+        yield own
 
 
-def _sources(addresses: Mapping[int, Collection[str]]) -> dict[int, list[str]]:
-    """By interface, the block of each address; just the address if another interface is in that block too."""
-
-    def source(index: int, address: str) -> str:
-        others = (network(other) for link, held in addresses.items() if link != index for other in held)
-        return block(address.partition("/")[0]) if any(map(network(address).overlaps, others)) else str(network(address))
-
-    return {index: [source(index, address) for address in held] for index, held in addresses.items()}
+def _source(own: Address, addresses: Iterable[Address]) -> str:
+    """The block of *own*; just the address if another interface is in that block too."""
+    is_shared = any(network(own.address).overlaps(network(other.address)) for other in addresses if other.link != own.link)
+    return block(own.address.partition("/")[0] if is_shared else own.address)
 
 
-@kernel.consistent
-def _addresses(netlink: Any) -> dict[int, list[str]]:
-    addresses = defaultdict(list)
-    for message in netlink.get_addr():
-        if message["scope"] == 0:
-            addresses[message["index"]].append(f"{message.get('IFA_LOCAL') or message.get('IFA_ADDRESS')}/{message['prefixlen']}")
-    return addresses
-
-
-@kernel.consistent
-def _main_routes(netlink: Any, names: Mapping[int, str]) -> dict[int, list[Route]]:
-    routes = [state.route for family in kernel.FAMILIES.values() for state in kernel.routes_of(netlink, family, names, {*names})]
-    routes = [route for route in routes if route.table == MAIN_TABLE and route.destination != "fe80::/64"]
-    return {index: [route for route in routes if route.link == name] for index, name in names.items()}
-
-
-def _set_rules(netlink: Any, wanted: set[_Rule]) -> None:
-    """Rules of an interface that is gone have no effect, and stay until this is called."""
-    present = {
-        _Rule(
-            message.get("FRA_PRIORITY"),
-            f"{message.get('FRA_SRC')}/{message['src_len']}",
-            message.get("FRA_TABLE"),
-            f"{message.get('FRA_DST')}/{message['dst_len']}" if message["dst_len"] else "",
-            message.get("FRA_SUPPRESS_IFGROUP", _UNSET),
-            message.get("FRA_SUPPRESS_PREFIXLEN", _UNSET),
-            message.get("FRA_IIFNAME"),
-        )
-        for version in {kernel.version(rule.source) for rule in wanted}
-        for message in netlink.get_rules(family=kernel.FAMILIES[version])
-        if message.get("FRA_PROTOCOL") == kernel.PROTOCOL
-    }
-    for command, rules in (("del", present - wanted), ("add", wanted - present)):
-        for rule in sorted(rules):
-            netlink.rule(command, **_attributes(rule))
-
-
-def _attributes(rule: _Rule) -> dict[str, Any]:
-    version = kernel.version(rule.source)
-    attributes: dict[str, Any] = {"family": kernel.FAMILIES[version], "priority": rule.priority, "protocol": kernel.PROTOCOL}
-    source, _, length = rule.source.partition("/")
-    attributes |= {"table": rule.table, "src": source, "src_len": int(length)} | ({"iifname": rule.incoming} if rule.incoming else {})
-    if rule.destination:
-        destination, _, length = rule.destination.partition("/")
-        attributes |= {"dst": destination, "dst_len": int(length)}
-    return attributes | {name: value for name, value in rule._asdict().items() if name.startswith("suppress_") and value != _UNSET}
+def _main_routes(kernel: Kernel) -> defaultdict[str, list[PodRoute]]:
+    """By interface."""
+    routes = defaultdict(list)
+    for route in (held.route for held in kernel.routes()):
+        if route.table == MAIN_TABLE and route.destination != "fe80::/64" and len(route.hops) == 1:
+            routes[route.hops[0].link].append(route)
+    return routes

@@ -21,8 +21,8 @@ from typing import Any
 
 import structlog
 
-from ovnloom.cli.local_database import Conditions, follow
-from ovnloom.core.ovn.monitor import Tables
+from ovnloom.cli.local_database import follow
+from ovnloom.core.ovn.monitor import Conditions, Tables
 from ovnloom.core.ovn.query import rows, select
 from ovnloom.core.ovn.remote import transact
 
@@ -56,21 +56,23 @@ class _Restarts:
     def __init__(self, remote: str, group: asyncio.TaskGroup) -> None:
         self._remote, self._group = remote, group
         self._tasks: dict[str, asyncio.Task[None]] = {}
+        self._sessions: Mapping[str, Mapping[str, Any]] = {}
 
     async def changed(self, tables: Tables) -> None:
+        self._sessions = tables["BFD"]
         down = {uuid for uuid, session in tables["BFD"].items() if session.get("status") in ("down", "init")}
         for uuid in self._tasks.keys() - down:
             self._tasks.pop(uuid).cancel()
         for uuid in down - self._tasks.keys():
-            self._tasks[uuid] = self._group.create_task(self._restart(uuid, tables["BFD"]))
+            self._tasks[uuid] = self._group.create_task(self._restart(uuid))
 
-    async def _restart(self, uuid: str, sessions: Mapping[str, Mapping[str, Any]]) -> None:
+    async def _restart(self, uuid: str) -> None:
         delay, longest = RESTART_AFTER
         while True:
             await asyncio.sleep(delay / 2)  # in which the last restart shows up
-            where = [["_uuid", "==", ["uuid", uuid]], ["src_port", "==", sessions[uuid]["src_port"]], ["status", "!=", "up"]]
+            where = [["_uuid", "==", ["uuid", uuid]], ["src_port", "==", self._sessions[uuid]["src_port"]], ["status", "!=", "up"]]
             await asyncio.sleep(delay / 2)
-            free = list({*SOURCE_PORTS} - {session["src_port"] for session in sessions.values()})
+            free = list({*SOURCE_PORTS} - {session["src_port"] for session in self._sessions.values()})
             update = {"op": "update", "table": "BFD", "where": where, "row": {"src_port": random.choice(free or SOURCE_PORTS)}}
             with suppress(OSError):  # the next round tries again
                 await transact(self._remote, DATABASE, [update], None)
@@ -89,7 +91,7 @@ def _checked_ports(tables: Tables) -> Conditions:
 
 async def _correct_checks(remote: str, tables: Tables) -> None:
     names = {uuid: chassis["name"] for uuid, chassis in tables["Chassis"].items()}
-    owners = {binding["logical_port"]: names.get(_chassis_uuid(binding)) for binding in tables["Port_Binding"].values()}
+    owners = {binding["logical_port"]: names.get(binding["chassis"] or "") for binding in tables["Port_Binding"].values()}
     updates = [
         _update_if_unchanged("Service_Monitor", uuid, check.get("chassis_name", ""), {"chassis_name": owner})
         for uuid, check in tables["Service_Monitor"].items()
@@ -98,14 +100,6 @@ async def _correct_checks(remote: str, tables: Tables) -> None:
     if updates:
         await transact(remote, DATABASE, updates, None)
         log.info("health_checks.owners_corrected", checks=len(updates))
-
-
-def _chassis_uuid(binding: Mapping[str, Any]) -> str:
-    """Empty if the port is not bound."""
-    match binding.get("chassis"):
-        case ["uuid", uuid] | ["set", [["uuid", uuid]]]:
-            return str(uuid)
-    return ""
 
 
 async def _correct_sessions(remote: str, tables: Tables) -> None:

@@ -105,6 +105,7 @@ EVERYDAY = {
 MODULES = {
     "Tests: `ovnloom.sdk.testing`": "testing",
     "The nodes' side: `ovnloom.sdk.node`": "node",
+    "The kernel in a node worker: `ovnloom.sdk.kernel`": "kernel",
     "Addresses and blocks as text: `ovnloom.sdk.net`": "net",
     "How texts in fields are written: `ovnloom.sdk.formats`": "formats",
     "Names that several plugins share: `ovnloom.sdk.names`": "names",

@@ -6,9 +6,9 @@ from collections import defaultdict
 from collections.abc import Iterable, Iterator, Set
 from typing import NamedTuple
 
-from ovnloom.agent.netlink.rtnetlink import NESTED, Message, Netlink, attributes
-from ovnloom.agent.netlink.values import address_bytes, prefix_length
 from ovnloom.core.desired.pod_network import Translation
+from ovnloom.sdk.internal.kernel.rtnetlink import NESTED, Message, Netlink, attributes
+from ovnloom.sdk.internal.kernel.values import address_bytes, prefix_length
 
 _GET, _DELETE = 1 << 8 | 1, 1 << 8 | 2  # of NFNL_SUBSYS_CTNETLINK
 _ORIGINAL, _REPLY, _STATUS, _ID, _ZONE = 1, 2, 3, 12, 18

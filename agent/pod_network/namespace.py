@@ -3,24 +3,24 @@
 from __future__ import annotations
 
 from collections.abc import Collection, Mapping, Sequence
-from dataclasses import dataclass, field, replace
+from dataclasses import astuple, dataclass, field, replace
 from functools import partial
 from pathlib import Path
 from typing import TypeVar
 
-from ovnloom.agent import netns
 from ovnloom.agent.announce import announce
-from ovnloom.agent.netlink.rtnetlink import NETFILTER, Netlink
-from ovnloom.agent.netlink.values import Links
-from ovnloom.agent.nft import NftError
-from ovnloom.agent.pod_network import addresses, conntrack, nftables, rates, routes, rules, sysctls
-from ovnloom.agent.pod_network.context import PassContext
-from ovnloom.agent.pod_network.nft_script import Table
-from ovnloom.agent.pod_network.nftables import Nftables
+from ovnloom.agent.nft import TABLE
+from ovnloom.agent.pod_network import conntrack, rates
+from ovnloom.agent.pod_network.nft_script import Table, difference, ruleset
 from ovnloom.agent.pod_network.undo_log import UndoLog
 from ovnloom.agent.veth import PodInterface
 from ovnloom.core.desired.host import Address, Sysctl
 from ovnloom.core.desired.pod_network import Answer, PodNetworkState, PodRoute, PodRoutingRule, RateLimit, Translation
+from ovnloom.sdk.internal.kernel import netns
+from ovnloom.sdk.internal.kernel.nftables import NftError, NftTables
+from ovnloom.sdk.internal.kernel.reconcile import POD_NETWORK_PROTOCOL, Kernel
+from ovnloom.sdk.internal.kernel.rtnetlink import NETFILTER, Netlink
+from ovnloom.sdk.internal.kernel.rules import RoutingRule
 
 T = TypeVar("T")
 
@@ -43,7 +43,8 @@ class PodNamespace:
     """*namespace* is its file descriptor, *undo_log* the file for what has to be remembered. Run one ``apply`` at a time."""
 
     def __init__(self, namespace: int, undo_log: Path) -> None:
-        self._namespace, self._undo_log, self._nftables = namespace, UndoLog(undo_log), Nftables()
+        self._namespace, self._undo_log, self._nftables = namespace, UndoLog(undo_log), NftTables(f"inet {TABLE}")
+        self._table = Table()
         self._translations = self._undo_log.changes.translations  # those that the connections agree with
         self._last_good: Answer | None = None
 
@@ -75,34 +76,36 @@ class PodNamespace:
 
     def _apply_inside(self, answer: Answer, awaited: Mapping[str, Collection[str]]) -> tuple[Outcome, list[PodInterface]]:
         """Filters and limits come first, so that no packet passes without them. Also returns the addresses to announce."""
-        with Netlink() as netlink, Netlink(NETFILTER) as netfilter:
-            context = PassContext(netlink, Links(), self._undo_log)
-            missing = _missing(context, awaited)
+        with Kernel(POD_NETWORK_PROTOCOL) as kernel, Netlink(NETFILTER) as netfilter:
+            missing = _missing(kernel, awaited)
             values = [value for value in answer.values if missing.isdisjoint(_links_of(value))] if missing else answer.values
             translations, classes = frozenset(_only(Translation, values)), rates.class_numbers(_only(RateLimit, values))
             self._undo_log.update(translations=self._undo_log.changes.translations | translations)
-            writes = int(self._nftables.apply(_table(values, classes), netfilter))
-            rates.apply(context, classes)
-            arrived = addresses.apply(context, _only(Address, values))
-            routes.apply(context, _only(PodRoute, values))
-            rules.apply(context, _only(PodRoutingRule, values))
-            writes += sysctls.apply(context, _only(Sysctl, values))
-            with context.attempt("connections"):
+            table = _table(values, classes)
+            writes = int(self._nftables.apply(ruleset(table), difference=difference(self._table, table)))
+            self._table = table
+            rates.apply(kernel, classes)
+            arrived = self._undo_log.set_addresses(kernel, _only(Address, values))
+            self._undo_log.set_routes(kernel, {route.key: _within_mtu(route, kernel) for route in _only(PodRoute, values)})
+            kernel.set_rules({RoutingRule(*astuple(rule)): rule.key for rule in _only(PodRoutingRule, values)})
+            self._undo_log.set_sysctls(kernel, _only(Sysctl, values))
+            with kernel.attempt("connections"):
                 removed, added = self._undo_log.changes.translations - translations, translations - self._translations
                 conntrack.forget(netfilter, translations, removed, added)
                 self._translations = translations
                 self._undo_log.update(translations=translations)
+            failures = kernel.take_errors()
         announced = [
-            PodInterface(link, link, context.links.by_name[link].mac, tuple(new.address for new in arrived if new.link == link), (), 0)
+            PodInterface(link, link, kernel.devices[link].mac, tuple(new.address for new in arrived if new.link == link), (), 0)
             for link in sorted({address.link for address in arrived} - {"lo"})
         ]
         errors, refused = [], dict(answer.refused)
-        for message, keys in context.errors.items():
+        for message, keys in failures.items():
             refused = {entry: message for key in keys for entry in answer.entries.get(key, ())} | refused
             if any(key not in answer.entries for key in keys):
                 errors.append(message)
-        carriers = {name: link.carrier for name, link in context.links.by_name.items() if name not in missing}
-        return Outcome(writes + netlink.writes + netfilter.writes, errors, missing, refused, carriers), announced
+        carriers = {name: link.carrier for name, link in kernel.devices.items() if name not in missing}
+        return Outcome(writes + kernel.netlink.writes + netfilter.writes, errors, missing, refused, carriers), announced
 
 
 def _table(values: Sequence[PodNetworkState], classes: Mapping[RateLimit, int]) -> Table:
@@ -119,7 +122,7 @@ def _refused_by_nftables(answer: Answer, last_good: Answer | None) -> dict[str, 
 
     def check(left_out: Collection[str]) -> None:
         values = answer.without(dict.fromkeys((*refused, *left_out), "")).values
-        nftables.check(_table(values, rates.class_numbers(_only(RateLimit, values))))
+        NftTables(f"inet {TABLE}").check(ruleset(_table(values, rates.class_numbers(_only(RateLimit, values)))))
 
     def decide(entries: Sequence[str]) -> None:
         try:
@@ -140,13 +143,18 @@ def _refused_by_nftables(answer: Answer, last_good: Answer | None) -> dict[str, 
     return refused
 
 
+def _within_mtu(route: PodRoute, kernel: Kernel) -> PodRoute:
+    is_smaller = any(route.mtu < link.mtu for hop in route.hops if (link := kernel.devices.get(hop.link)))
+    return route if is_smaller else replace(route, mtu=0)
+
+
 def _only(type_: type[T], values: Sequence[object]) -> list[T]:
     return [value for value in values if isinstance(value, type_)]
 
 
-def _missing(context: PassContext, awaited: Mapping[str, Collection[str]]) -> frozenset[str]:
-    present = addresses.read(context) if awaited else set()
-    up = {name for name, device in context.links.by_name.items() if device.up}
+def _missing(kernel: Kernel, awaited: Mapping[str, Collection[str]]) -> frozenset[str]:
+    present = kernel.addresses() if awaited else []
+    up = {name for name, device in kernel.devices.items() if device.up}
     return frozenset(name for name, own in awaited.items() if name not in up or any(Address(name, text) not in present for text in own))
 
 

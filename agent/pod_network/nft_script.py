@@ -1,8 +1,7 @@
-"""Scripts for ``nft -f`` that make a pod's table, or turn one table into another; and tables as nft prints them. Pure."""
+"""Scripts for ``nft -f`` that make a pod's table, or turn one table into another. Pure."""
 
 from __future__ import annotations
 
-import re
 from collections.abc import Collection, Iterable, Iterator, Mapping
 from dataclasses import dataclass, field
 
@@ -10,8 +9,6 @@ from ovnloom.agent.nft import TABLE
 from ovnloom.core.desired.pod_network import NftChain, NftElement, NftMap
 
 _IN_TABLE = f"inet {TABLE}"
-_BLOCK = re.compile(r"^\t(\w+ \S+) \{.*?^\t\}$", re.MULTILINE | re.DOTALL)
-_ELEMENTS = re.compile(r"^\t\telements = \{(.*?)\}$", re.MULTILINE | re.DOTALL)
 
 
 @dataclass(frozen=True, slots=True)
@@ -37,10 +34,8 @@ class Table:
         return bool(self.chains or self.maps)
 
 
-def replacement(table: Table) -> str:
-    """Makes *table*, whatever is there."""
-    removal = f"add table {_IN_TABLE}\ndelete table {_IN_TABLE}\n"
-    return f"{removal}add table {_IN_TABLE}\n{_script(_changes(Table(), table))}" if table else removal
+def ruleset(table: Table) -> str:
+    return f"add table {_IN_TABLE}\n{_script(_changes(Table(), table))}" if table else ""
 
 
 def difference(old: Table, new: Table) -> str | None:
@@ -48,16 +43,6 @@ def difference(old: Table, new: Table) -> str | None:
     same_maps = all(new.maps.get(name, nft_map) == nft_map for name, nft_map in old.maps.items())
     same_hooks = all(new.chains.get(name, chain).hook == chain.hook for name, chain in old.chains.items())
     return _script(_changes(old, new)) if old and new and same_maps and same_hooks else None
-
-
-def comparable(listing: str) -> dict[str, tuple[str, list[str]]]:
-    """What ``nft list table`` printed, without what depends on the order of changes, or on traffic."""
-    blocks = {"table": (" ".join(_BLOCK.sub("", listing).split()), list[str]())}
-    for block in _BLOCK.finditer(listing):
-        rest, elements = re.sub(r"\s*# count \d+", "", _ELEMENTS.sub("", block[0])), _ELEMENTS.search(block[0])
-        managed = elements[1].split(",") if elements and "\t\ttimeout " not in rest else []
-        blocks[block[1]] = (" ".join(rest.split()), sorted(element.strip() for element in managed))
-    return blocks
 
 
 def _script(lines: Iterable[str]) -> str:

@@ -9,9 +9,9 @@ import struct
 import zlib
 from collections.abc import Collection, Iterator, Mapping
 
-from ovnloom.agent.netlink.rtnetlink import CREATE, NESTED, REPLACE, Message, attribute, attributes, number
-from ovnloom.agent.pod_network.context import PassContext
 from ovnloom.core.desired.pod_network import RATE_CHAIN, NftChain, RateLimit
+from ovnloom.sdk.internal.kernel.reconcile import Kernel
+from ovnloom.sdk.internal.kernel.rtnetlink import CREATE, NESTED, REPLACE, Message, attribute, attributes, number
 
 _NEW_QDISC, _DELETE_QDISC, _GET_QDISC, _NEW_CLASS, _DELETE_CLASS, _GET_CLASS = 36, 37, 38, 40, 41, 42
 _HEADER = struct.Struct("=BxxxiIII")  # struct tcmsg: family, index, handle, parent, info
@@ -55,41 +55,41 @@ def _matches(limit: RateLimit) -> Iterator[str]:
         yield match
 
 
-def apply(context: PassContext, classes: Mapping[RateLimit, int]) -> None:
-    qdiscs = (_HEADER.unpack(message.header) for message in context.netlink.dump(_GET_QDISC, bytes(_HEADER.size)))
-    limited = {context.links.names.get(index, "") for _, index, handle, parent, _ in qdiscs if (handle, parent) == (_HANDLE, _ROOT)}
+def apply(kernel: Kernel, classes: Mapping[RateLimit, int]) -> None:
+    qdiscs = (_HEADER.unpack(message.header) for message in kernel.netlink.dump(_GET_QDISC, bytes(_HEADER.size)))
+    limited = {kernel.links.names.get(index, "") for _, index, handle, parent, _ in qdiscs if (handle, parent) == (_HANDLE, _ROOT)}
     for link in sorted(limited | {limit.link for limit in classes}):
         wanted = {_HANDLE | minor: limit for limit, minor in classes.items() if limit.link == link}
-        with context.attempt(f"rate limits of {link}", [limit.key for limit in wanted.values()]):
-            index = context.links.index(link)
+        with kernel.attempt(f"rate limits of {link}", [limit.key for limit in wanted.values()]):
+            index = kernel.links.index(link)
             if not wanted:
-                context.netlink.delete(_DELETE_QDISC, Message(_HEADER.pack(0, index, _HANDLE, _ROOT, 0)))
+                kernel.netlink.delete(_DELETE_QDISC, Message(_HEADER.pack(0, index, _HANDLE, _ROOT, 0)))
                 continue
             if link not in limited:
                 version, divisor, no_default_class = 3, 10, 0
                 options = attribute(_HTB_INIT, struct.pack("=5I", version, divisor, no_default_class, 0, 0))
-                context.netlink.write(_NEW_QDISC, _htb(index, _HANDLE, _ROOT, options), CREATE | REPLACE)
-            _apply_classes(context, index, wanted)
+                kernel.netlink.write(_NEW_QDISC, _htb(index, _HANDLE, _ROOT, options), CREATE | REPLACE)
+            _apply_classes(kernel, index, wanted)
 
 
-def _apply_classes(context: PassContext, index: int, wanted: Mapping[int, RateLimit]) -> None:
+def _apply_classes(kernel: Kernel, index: int, wanted: Mapping[int, RateLimit]) -> None:
     present = {}
-    for message in context.netlink.dump(_GET_CLASS, _HEADER.pack(0, index, 0, 0, 0)):
+    for message in kernel.netlink.dump(_GET_CLASS, _HEADER.pack(0, index, 0, 0, 0)):
         if (handle := _HEADER.unpack(message.header)[2]) >> 16 == _MAJOR:
             options = dict(attributes(message.get(_OPTIONS)))
             _, rate, _, ceiling, burst, ceiling_burst, *_ = _PARAMETERS.unpack(options[_HTB_PARAMETERS])
             rate, ceiling = number(options.get(_HTB_RATE, b"")) or rate, number(options.get(_HTB_CEILING, b"")) or ceiling
             present[handle] = (rate, burst, ceiling, ceiling_burst)
     for handle in present.keys() - wanted.keys():
-        context.netlink.delete(_DELETE_CLASS, Message(_HEADER.pack(0, index, handle, 0, 0)))
+        kernel.netlink.delete(_DELETE_CLASS, Message(_HEADER.pack(0, index, handle, 0, 0)))
     for handle, limit in wanted.items():
         rate, burst = _rate_and_burst(limit)
         if present.get(handle) != (rate, burst, rate, burst):
             short, long = min(rate, _LARGEST), struct.pack("=Q", rate)
             parameters = attribute(_HTB_PARAMETERS, _PARAMETERS.pack(_ETHERNET, short, _ETHERNET, short, burst, burst, _QUANTUM, 0, 0))
             parameters += attribute(_HTB_RATE, long) + attribute(_HTB_CEILING, long)
-            with context.attempt(limit.key):
-                context.netlink.write(_NEW_CLASS, _htb(index, handle, _HANDLE, parameters), CREATE)
+            with kernel.attempt(limit.key):
+                kernel.netlink.write(_NEW_CLASS, _htb(index, handle, _HANDLE, parameters), CREATE)
 
 
 def _rate_and_burst(limit: RateLimit) -> tuple[int, int]:

@@ -13,8 +13,8 @@ import socket
 import struct
 from collections.abc import Iterator
 
-from ovnloom.agent.netlink.rtnetlink import CREATE, EXCLUSIVE, Device, Message, Netlink, Request, attribute, real_errors
 from ovnloom.agent.uplink import device
+from ovnloom.sdk.internal.kernel.rtnetlink import CREATE, EXCLUSIVE, Device, Message, Netlink, Request, attribute, real_errors
 
 _NEW_QDISC, _DELETE_QDISC, _NEW_FILTER, _DELETE_FILTER, _GET_FILTER = 36, 37, 44, 45, 46
 _HEADER = struct.Struct("=4xiIII")  # struct tcmsg: device, handle, parent, and a filter's priority and protocol

@@ -12,7 +12,7 @@ from collections.abc import Iterable, Iterator
 from dataclasses import dataclass, replace
 from typing import TypeAlias
 
-from ovnloom.agent.netlink.rtnetlink import (
+from ovnloom.sdk.internal.kernel.rtnetlink import (
     CREATE,
     DELETE_ADDRESS,
     DELETE_ROUTE,

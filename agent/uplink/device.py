@@ -8,7 +8,8 @@ from collections.abc import Iterable
 from contextlib import suppress
 from pathlib import Path
 
-from ovnloom.agent.netlink.rtnetlink import (
+from ovnloom.agent.uplink import configuration
+from ovnloom.sdk.internal.kernel.rtnetlink import (
     CREATE,
     DELETE_LINK,
     IFLA_ADDRESS,
@@ -25,7 +26,6 @@ from ovnloom.agent.netlink.rtnetlink import (
     number,
     u32,
 )
-from ovnloom.agent.uplink import configuration
 
 _SYSCTL_FOLDERS = ("ipv4/conf", "ipv6/conf", "ipv4/neigh", "ipv6/neigh")
 _NOT_COPIED = {"mtu", "stable_secret"}  # mtu follows the device's own, and stable_secret cannot be read

@@ -26,10 +26,10 @@ from contextlib import ExitStack, suppress
 from dataclasses import replace
 from pathlib import Path
 
-from ovnloom.agent.netlink.rtnetlink import Device, Netlink, Request
 from ovnloom.agent.uplink import bypass, configuration, database, dbus, device, host_services, rules, vlan
 from ovnloom.agent.uplink.configuration import Configuration
 from ovnloom.agent.uplink.note import TakeoverNote, TakeoverNotes
+from ovnloom.sdk.internal.kernel.rtnetlink import Device, Netlink, Request
 
 SWITCH_DEVICE_KINDS = {"openvswitch", "tun"}  # kinds of devices that a switch makes
 LOCK_ATTEMPTS, LOCK_PAUSE = 20, 0.1  # the program waits so often and so many seconds for the agent, which may hang

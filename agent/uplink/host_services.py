@@ -12,10 +12,10 @@ from contextlib import contextmanager, suppress
 from dataclasses import replace
 from functools import partial
 
-from ovnloom.agent.netlink.rtnetlink import Device, Netlink
 from ovnloom.agent.uplink import configuration, dbus, device, dhcp, network_manager, networkd, rules, vlan
 from ovnloom.agent.uplink.network_manager import ACTIVATED, DISCONNECTED, UNMANAGED
 from ovnloom.agent.uplink.note import TakeoverNote
+from ovnloom.sdk.internal.kernel.rtnetlink import Device, Netlink
 
 SETTLE = 20.0  # seconds that a service gets to configure a NIC; one without a carrier or a DHCP server never finishes
 _BY_HAND = "mark the NIC as unmanaged in their configuration, or let root in containers use the system bus"

@@ -8,9 +8,9 @@ from functools import partial
 
 import structlog
 
-from ovnloom.agent import netns
 from ovnloom.agent.uplink import dhcp
 from ovnloom.agent.uplink.note import TakeoverNote
+from ovnloom.sdk.internal.kernel import netns
 
 log = structlog.get_logger()
 

@@ -7,8 +7,8 @@ import uuid
 from contextlib import suppress
 from typing import Any
 
-from ovnloom.agent.netlink.rtnetlink import number
 from ovnloom.agent.uplink import dbus
+from ovnloom.sdk.internal.kernel.rtnetlink import number
 
 SERVICE = "org.freedesktop.NetworkManager"
 _PATH = "/org/freedesktop/NetworkManager"

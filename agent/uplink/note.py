@@ -14,8 +14,8 @@ from dataclasses import dataclass, field, fields, replace
 from pathlib import Path
 from typing import Any
 
-from ovnloom.agent.netlink.rtnetlink import Message
 from ovnloom.agent.uplink.configuration import Configuration
+from ovnloom.sdk.internal.kernel.rtnetlink import Message
 
 BOOT_ID_FILE = Path("/proc/sys/kernel/random/boot_id")
 # The keys in the files, for fields that are called otherwise. Agents of other versions read the files, too.

@@ -7,7 +7,9 @@ import struct
 from collections.abc import Awaitable, Callable, Iterable, Mapping
 from contextlib import suppress
 
-from ovnloom.agent.netlink.rtnetlink import (
+from ovnloom.agent.uplink import patience
+from ovnloom.agent.uplink.configuration import NDA_DST, NDA_LLADDR, Address
+from ovnloom.sdk.internal.kernel.rtnetlink import (
     CREATE,
     GET_NEIGHBOUR,
     NEW_NEIGHBOUR,
@@ -18,9 +20,7 @@ from ovnloom.agent.netlink.rtnetlink import (
     number,
     u32,
 )
-from ovnloom.agent.netlink.subscriptions import NEIGHBOURS, subscribe
-from ovnloom.agent.uplink import patience
-from ovnloom.agent.uplink.configuration import NDA_DST, NDA_LLADDR, Address
+from ovnloom.sdk.internal.kernel.subscriptions import NEIGHBOURS, subscribe
 
 _REACHABLE, _PROBE, _FAILED, _NEEDS_NO_ANSWER = 0x02, 0x10, 0x20, 0x40 | 0x80  # states of neighbours; the last two: NOARP, PERMANENT
 _USE = 0x1  # NTF_USE: as if a packet were sent there

@@ -4,12 +4,12 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 
-from ovnloom.agent.netlink.rtnetlink import Device
 from ovnloom.agent.ovs import Switch
 from ovnloom.agent.uplink import vlan
 from ovnloom.agent.uplink.note import TakeoverNote
 from ovnloom.core.desired.host import BRIDGE
 from ovnloom.core.desired.host_uplink import Uplink
+from ovnloom.sdk.internal.kernel.rtnetlink import Device
 
 LONGEST_NAME = 15  # characters of the name of a network device
 _STACKED_KINDS = {"macvlan", "macvtap", "ipvlan", "ipvtap"}

@@ -10,8 +10,8 @@ import socket
 from collections.abc import Iterable
 from dataclasses import replace
 
-from ovnloom.agent.netlink.rtnetlink import CREATE, EXCLUSIVE, Message, Netlink, Request, number, real_errors, u32
 from ovnloom.agent.uplink.note import TakeoverNote
+from ovnloom.sdk.internal.kernel.rtnetlink import CREATE, EXCLUSIVE, Message, Netlink, Request, number, real_errors, u32
 
 _NEW, _DELETE, _GET = 32, 33, 34
 _INCOMING, _PRIORITY, _OUTGOING, _PROTOCOL = 3, 6, 17, 21

@@ -28,8 +28,7 @@ from functools import partial
 
 import structlog
 
-from ovnloom.agent import kernel, netns, ovs
-from ovnloom.agent.netlink.rtnetlink import Device, Netlink
+from ovnloom.agent import ovs
 from ovnloom.agent.ovs import Switch, SwitchError
 from ovnloom.agent.undo import Undo
 from ovnloom.agent.uplink import bypass, configuration, device, give_back, host_services, patience, reachable, rows, rules, vlan, vswitchd
@@ -38,6 +37,9 @@ from ovnloom.agent.uplink.refusal import Refused
 from ovnloom.agent.uplink.watch import Watch
 from ovnloom.core.desired.host import BRIDGE
 from ovnloom.core.desired.host_uplink import Uplink
+from ovnloom.sdk.internal.kernel import netns
+from ovnloom.sdk.internal.kernel.rtnetlink import Device, Netlink
+from ovnloom.sdk.internal.kernel.settings import set_checksum
 
 log = structlog.get_logger()
 
@@ -252,7 +254,7 @@ def _prepare(note: TakeoverNote, source: str, target: str, userspace: bool) -> T
     device.copy_settings(source, target)
     device.allow_same_addresses(target)
     if userspace:  # a userspace switch would forward packets with unfinished checksums
-        kernel.set_checksum(target, False)
+        set_checksum(target, False)
     with Netlink() as netlink:
         for link in netlink.devices():
             if link.name in (source, target) and not link.up:

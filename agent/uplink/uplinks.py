@@ -15,8 +15,7 @@ from typing import NamedTuple
 
 import structlog
 
-from ovnloom.agent import netns, ovs
-from ovnloom.agent.netlink.rtnetlink import Device, Netlink
+from ovnloom.agent import ovs
 from ovnloom.agent.ovs import Switch, SwitchError
 from ovnloom.agent.uplink import configuration, database, device, give_back, lease, networkd, refusal, rows, vlan, vswitchd
 from ovnloom.agent.uplink.carrier import Carriers
@@ -26,6 +25,8 @@ from ovnloom.agent.uplink.takeover import Takeover, Unreachable, bridge_and_port
 from ovnloom.agent.uplink.watch import Watch
 from ovnloom.core.base.wait import Signal
 from ovnloom.core.desired.host_uplink import Uplink, UplinkReport
+from ovnloom.sdk.internal.kernel import netns
+from ovnloom.sdk.internal.kernel.rtnetlink import Device, Netlink
 
 log = structlog.get_logger()
 

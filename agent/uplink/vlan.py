@@ -11,7 +11,9 @@ import struct
 from collections.abc import Iterable, Iterator
 from typing import TYPE_CHECKING
 
-from ovnloom.agent.netlink.rtnetlink import (
+from ovnloom.agent.uplink import configuration, device
+from ovnloom.agent.uplink.note import TakeoverNote
+from ovnloom.sdk.internal.kernel.rtnetlink import (
     CREATE,
     DATA,
     DELETE_LINK,
@@ -34,8 +36,6 @@ from ovnloom.agent.netlink.rtnetlink import (
     number,
     u32,
 )
-from ovnloom.agent.uplink import configuration, device
-from ovnloom.agent.uplink.note import TakeoverNote
 
 if TYPE_CHECKING:
     from ovnloom.core.desired.host_uplink import Uplink

@@ -4,10 +4,10 @@ from __future__ import annotations
 
 from contextlib import ExitStack
 
-from ovnloom.agent.netlink.rtnetlink import DELETE_ADDRESS, DELETE_ROUTE, NEW_ADDRESS, NEW_ROUTE, split
-from ovnloom.agent.netlink.subscriptions import ADDRESSES, LINKS, ROUTES, listen, subscribe
 from ovnloom.agent.uplink import configuration
 from ovnloom.core.base.wait import Signal
+from ovnloom.sdk.internal.kernel.rtnetlink import DELETE_ADDRESS, DELETE_ROUTE, NEW_ADDRESS, NEW_ROUTE, split
+from ovnloom.sdk.internal.kernel.subscriptions import ADDRESSES, LINKS, ROUTES, listen, subscribe
 
 _ADDRESSES_AND_ROUTES = (NEW_ADDRESS, DELETE_ADDRESS, NEW_ROUTE, DELETE_ROUTE)
 

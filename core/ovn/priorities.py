@@ -41,4 +41,4 @@ register = BANDS.register
 
 __all__ = ["BANDS", "Band", "BandClash", "Bands", "register"]
 
-deprecated(__name__, "ovnloom.sdk.reserve_priority")
+deprecated("ovnloom.core.ovn.priorities", "ovnloom.sdk.reserve_priority")

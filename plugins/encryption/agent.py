@@ -10,13 +10,15 @@ from typing import NamedTuple
 
 import structlog
 
-from ovnloom.plugins.encryption import changes, switch
+from ovnloom.plugins.encryption import switch
+from ovnloom.plugins.encryption.kernel import ROUTING_TABLE
 from ovnloom.plugins.encryption.mesh import GRACE, MAX_PAUSE, Mesh, Outcome, switch_folder
-from ovnloom.plugins.encryption.model import ROTATE_KEY, TUNNEL_MODE, WIREGUARD_KEYS
-from ovnloom.plugins.encryption.rules import TABLE
+from ovnloom.plugins.encryption.model import DEVICE_PREFIX, ROTATE_KEY, TUNNEL_MODE, WIREGUARD_KEYS
+from ovnloom.plugins.encryption.rules import BRIDGE, TABLE
 from ovnloom.plugins.encryption.settings import EncryptionConfig
 from ovnloom.plugins.encryption.trust import Claim
 from ovnloom.sdk import NODES, GaugeMetricFamily, Metric, Node, Plugin, Retry, View, hookimpl
+from ovnloom.sdk.kernel import watching
 from ovnloom.sdk.names import ALLOCATED, AWAITED_TABLE, CHASSIS, TUNNEL_OVERHEAD
 from ovnloom.sdk.node import HostState, NodeContext, NodeWorker, OvsExternalId
 from ovnloom.sdk.programs import delay
@@ -71,11 +73,12 @@ class EncryptionAgent(Plugin):
     async def encrypt(self, context: NodeContext) -> None:
         """Until cancelled. What it has set up stays, so packets pass while the agent restarts."""
         worker = _Worker(self.config, context)
-        async with asyncio.TaskGroup() as tasks:
-            tasks.create_task(changes.watch(switch_folder(), worker.host_changed))
-            tasks.create_task(worker.follow_nodes())
-            while True:
-                self._outcome = await worker.next_pass() or self._outcome
+        with watching(worker.host_changed, (DEVICE_PREFIX, BRIDGE, switch.TUNNEL_BRIDGE, TABLE), ROUTING_TABLE):
+            async with asyncio.TaskGroup() as tasks:
+                tasks.create_task(switch.watch(switch_folder(), worker.host_changed))
+                tasks.create_task(worker.follow_nodes())
+                while True:
+                    self._outcome = await worker.next_pass() or self._outcome
 
 
 class _Worker:

@@ -3,11 +3,12 @@
 from __future__ import annotations
 
 import os
-import socket
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 from ipaddress import ip_address
 from pathlib import Path
+
+import structlog
 
 from ovnloom.plugins.encryption import kernel, model, rules, switch, wireguard
 from ovnloom.plugins.encryption.keys import Keyring
@@ -17,8 +18,11 @@ from ovnloom.plugins.encryption.rules import BRIDGE, Steering
 from ovnloom.plugins.encryption.settings import EncryptionConfig
 from ovnloom.plugins.encryption.switch import SwitchState
 from ovnloom.plugins.encryption.trust import Claim, Trust
+from ovnloom.sdk.kernel import NftTables
 
-FOLDER = "encryption"  # in the switch's: the keys, a note, and the sockets of wireguard-go
+log = structlog.get_logger()
+
+FOLDER = "encryption"  # in the switch's: the keys, and the sockets of wireguard-go
 MIN_PAUSE, MAX_PAUSE = 0.1, 30.0  # seconds until the next look at a handshake that has not come yet
 GRACE = 30.0  # seconds that a peer may be without encryption before an Event says so
 
@@ -51,6 +55,7 @@ class Mesh:
         self._config, self._strict, self._folder = config, config.mode == "strict", switch_folder()
         self._trust = Trust(Path(os.environ.get("OVS_DBDIR", "/etc/openvswitch")))
         self._keyring = Keyring(self._folder / FOLDER / "keys.json", config.rotate_after_hours)
+        self._tables = NftTables(kernel.FILTER_TABLE, kernel.DETOUR_TABLE)
         self._steered: Steering | None = None
         self._awaited: dict[tuple[str, Device, str], float] = {}  # links without a session, and since when
         self._lost: dict[str, float] = {}  # peers without one, and since when
@@ -69,7 +74,7 @@ class Mesh:
         peers = [peer for peer in self._trust.peers(claims, state.tunnels) if not self._is_exempt(peer)]
         try:
             if full_resync:
-                wireguard.ensure_devices(kernel.links())
+                wireguard.ensure_devices()
             devices = wireguard.read()
             problem = self._renew(request, now)
         except ProgramError as error:
@@ -120,14 +125,15 @@ class Mesh:
             return
         self._steered = None
         if state.userspace:
-            switch.ensure_detour(steering, state, kernel.links(), self._folder)
+            switch.ensure_detour(steering, state, self._folder)
         elif with_devices:
-            kernel.accept_from_devices(kernel.links())
-            kernel.ensure_routes(steering)
+            with kernel.of_node() as node:
+                kernel.accept_from_devices(node)
+                kernel.ensure_routes(node, steering)
         by_bridge = state.userspace and with_devices
-        names = {BRIDGE, *(device.name for device in DEVICES)} if by_bridge else ()
-        indexes = [socket.if_nametoindex(name) for name in sorted(names)]
-        kernel.ensure_tables(rules.tables(steering, by_bridge=by_bridge), indexes, self._folder / FOLDER / "tables")
+        devices = (BRIDGE, *(device.name for device in DEVICES)) if by_bridge else ()
+        if self._tables.apply(rules.tables(steering, by_bridge=by_bridge), devices=devices):
+            log.info("encryption.written", changed=["nftables"])
         self._steered = steering if with_devices else None
 
     def _report(

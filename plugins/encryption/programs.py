@@ -1,11 +1,9 @@
-"""Runs ``wg``, ``ip``, ``nft`` and the tools of Open vSwitch, and writes files. Blocking."""
+"""Runs ``wg`` and the tools of Open vSwitch, and writes files. Blocking."""
 
 from __future__ import annotations
 
-import json
 import subprocess
 from pathlib import Path
-from typing import Any
 
 import structlog
 
@@ -38,11 +36,6 @@ def change(*words: str, stdin: str = "") -> None:
     """Runs a program that changes the node, and logs that. Raises ``OSError``."""
     run(*words, stdin=stdin)
     log.info("encryption.written", command=" ".join(words[:6]))
-
-
-def ip(*words: str) -> list[dict[str, Any]]:
-    """What ``ip`` lists. Raises ``OSError``."""
-    return [entry for entry in json.loads(run("ip", "-json", *words) or "[]") if entry]
 
 
 def read(file: Path) -> str:

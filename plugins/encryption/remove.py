@@ -19,6 +19,7 @@ from ovnloom.plugins.encryption.mesh import FOLDER, switch_folder
 from ovnloom.plugins.encryption.model import DEVICES, ROTATE_KEY, TUNNEL_MODE, WIREGUARD_KEYS
 from ovnloom.plugins.encryption.rules import BRIDGE
 from ovnloom.sdk.commands import configure_log
+from ovnloom.sdk.kernel import NftTables
 from ovnloom.sdk.kubernetes import NODES, ApiError, Client
 from ovnloom.sdk.names import AWAITED_TABLE, TUNNEL_OVERHEAD
 
@@ -30,7 +31,7 @@ async def leave(node: str, kubeconfig: str) -> None:
     folder = switch_folder()
     state = await switch.read(folder)
     # It stops encrypting before the peers forget its key.
-    kernel.remove_tables("inet")
+    NftTables(kernel.FILTER_TABLE).apply("")
     kernel.remove_routes()
     switch.disconnect_bridges(state, folder)
     async with Client.load(kubeconfig) as client:
@@ -60,10 +61,11 @@ async def unmark_all_nodes(client: Client) -> None:
 
 def clean_kernel(folder: Path) -> None:
     """Raises ``OSError``."""
-    kernel.remove_tables(*kernel.FAMILIES)
+    NftTables(kernel.FILTER_TABLE, kernel.DETOUR_TABLE).apply("")
     kernel.remove_routes()
-    for name in kernel.links().keys() & {BRIDGE, *(device.name for device in DEVICES)}:
-        programs.change("ip", "link", "delete", name)
+    with kernel.of_node() as node:
+        for name in (BRIDGE, *(device.name for device in DEVICES)):
+            node.delete_link(name)
     switch.forget_flows(folder)
     shutil.rmtree(folder / FOLDER, ignore_errors=True)
 

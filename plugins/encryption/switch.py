@@ -2,8 +2,9 @@
 
 from __future__ import annotations
 
+import asyncio
 import re
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
 from contextlib import suppress
 from dataclasses import dataclass
 from ipaddress import ip_address
@@ -15,7 +16,9 @@ from ovnloom.plugins.encryption.model import TUNNEL_PORTS
 from ovnloom.plugins.encryption.programs import ProgramError
 from ovnloom.plugins.encryption.rules import BRIDGE, COOKIE, PATCH_PORT, Steering
 from ovnloom.sdk.names import VENDOR
-from ovnloom.sdk.ovn import transact
+from ovnloom.sdk.node import Link
+from ovnloom.sdk.ovn import monitor, transact
+from ovnloom.sdk.programs import delay
 
 DATABASE = "Open_vSwitch"
 TUNNEL_BRIDGE = "br-phy"  # start-ovs.sh makes it
@@ -72,6 +75,19 @@ async def read(folder: Path) -> SwitchState:
     )
 
 
+async def watch(folder: Path, changed: Callable[[], None]) -> None:
+    """Calls *changed* when the tunnels or bridges change, until cancelled. Ports of Pods do not count."""
+    columns = {DATABASE: ["external_ids"], "Bridge": ["name"], "Interface": ["options"]}
+    tunnels, failures = {"Interface": [["type", "==", kind] for kind in ("patch", *TUNNEL_PORTS)]}, 0
+    while True:
+        with suppress(OSError):
+            async for _ in monitor(f"unix:{folder}/db.sock", DATABASE, columns, None, where=lambda _: tunnels, failover=False):
+                failures = 0
+                changed()
+        failures += 1
+        await asyncio.sleep(delay(failures, first=0.1, most=2.0))
+
+
 def _addresses(listed: str) -> tuple[str, ...]:
     """Those of a list with commas, as the kernel spells them."""
     found = []
@@ -81,10 +97,13 @@ def _addresses(listed: str) -> tuple[str, ...]:
     return tuple(found)
 
 
-def ensure_detour(steering: Steering, switch: SwitchState, present: kernel.Links, folder: Path) -> None:
+def ensure_detour(steering: Steering, switch: SwitchState, folder: Path) -> None:
     """Leads the tunnels of the userspace datapath through ``br-wg``. Blocking. Raises ``OSError``."""
-    with_device = sorted(switch.bridges & present.keys())
-    bridge_of = {own: name for name in with_device for own in kernel.addresses_of(present[name]) & set(steering.own)}
+    with kernel.of_node() as node:
+        present, addresses = node.devices, node.addresses()
+    bridge_of = {
+        own: one.link for one in addresses if one.link in switch.bridges and (own := one.address.partition("/")[0]) in steering.own
+    }
     outer = {*bridge_of.values(), *(switch.bridges & {TUNNEL_BRIDGE})}
     if not outer:
         raise ProgramError(f"no bridge of the switch has the tunnels' address {steering.own[0]} yet")
@@ -98,15 +117,14 @@ def ensure_detour(steering: Steering, switch: SwitchState, present: kernel.Links
             _connect(bridge)
     for bridge in _connected(switch) - outer:
         _disconnect(bridge, folder)
-    _ensure_flows(BRIDGE, rules.inner_flows(steering, {own: present[name]["address"] for own, name in bridge_of.items()}), folder)
-    tap = present.get(BRIDGE) or kernel.links().get(BRIDGE)
-    if tap is None:
-        raise ProgramError(f"the switch has not made the device {BRIDGE}; see the log of this node's Pod of ovs-ovn")
-    if tap["mtu"] < (mtu := max((present[name]["mtu"] for name in outer if name in present), default=0)):
-        programs.change(*VSCTL, "set", "Interface", BRIDGE, f"mtu_request={mtu}")
-    if not {"UP", "NOARP"} <= set(tap["flags"]):
-        programs.change("ip", "link", "set", BRIDGE, "up", "arp", "off")
-    kernel.give_placeholder(tap)
+    _ensure_flows(BRIDGE, rules.inner_flows(steering, {own: present[name].mac for own, name in bridge_of.items()}), folder)
+    with kernel.of_node() as node:
+        if BRIDGE not in node.devices:
+            raise ProgramError(f"the switch has not made the device {BRIDGE}; see the log of this node's Pod of ovs-ovn")
+        if node.devices[BRIDGE].mtu < (mtu := max((present[name].mtu for name in outer if name in present), default=0)):
+            programs.change(*VSCTL, "set", "Interface", BRIDGE, f"mtu_request={mtu}")
+        node.set_link(Link(BRIDGE), no_arp=True)
+        kernel.give_placeholder(node, BRIDGE)
 
 
 def disconnect_bridges(switch: SwitchState, folder: Path) -> None:

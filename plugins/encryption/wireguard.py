@@ -6,11 +6,11 @@ import random
 from collections.abc import Iterable, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, field
-from typing import Any
 
-from ovnloom.plugins.encryption import programs
+from ovnloom.plugins.encryption import kernel, programs
 from ovnloom.plugins.encryption.model import DEVICES, KEEPALIVE, SESSION, Device, Link, OwnKey, Peer
 from ovnloom.plugins.encryption.programs import ProgramError
+from ovnloom.sdk.node import Link as NodeLink
 
 # More than any NIC takes. A packet that is too large once it is encrypted is then sent in fragments, not dropped before.
 MTU = 16384
@@ -32,15 +32,14 @@ class DeviceState:
     peers: dict[str, PeerState] = field(default_factory=dict)  # by public key
 
 
-def ensure_devices(present: Mapping[str, Mapping[str, Any]]) -> None:
-    """Makes the devices where the kernel can, and brings them up. *present* has the node's devices by name. Raises ``OSError``."""
-    for device in DEVICES:
-        link = present.get(device.name)
-        if link is None:
-            with suppress(ProgramError):  # then it is for wireguard-go to make it
-                programs.change("ip", "link", "add", device.name, "up", "mtu", str(MTU), "type", "wireguard")
-        elif link["mtu"] != MTU or "UP" not in link["flags"]:
-            programs.change("ip", "link", "set", device.name, "up", "mtu", str(MTU))
+def ensure_devices() -> None:
+    """Makes the devices where the kernel can, and brings them up. Raises ``OSError``."""
+    with kernel.of_node() as node:
+        for device in DEVICES:
+            with suppress(OSError):  # then it is for wireguard-go to make it
+                if device.name not in node.devices:
+                    node.add_link(device.name, "wireguard")
+                node.set_link(NodeLink(device.name, mtu=MTU))
 
 
 def read() -> dict[Device, DeviceState]:

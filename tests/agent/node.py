@@ -22,8 +22,8 @@ from pathlib import Path
 
 import pytest
 
-from ovnloom.agent import netns
 from ovnloom.sandbox.ready import until
+from ovnloom.sdk.internal.kernel import netns
 from tests.functional.ovn_server import mounted
 from tests.functional.ports import listens
 

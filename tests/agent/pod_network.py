@@ -16,9 +16,9 @@ from contextlib import ExitStack
 from functools import cache
 from pathlib import Path
 
-from ovnloom.agent import netns
 from ovnloom.agent.pod_network.namespace import Outcome, PodNamespace
 from ovnloom.core.desired.pod_network import ForEntry, PodNetworkState, checked_answer
+from ovnloom.sdk.internal.kernel import netns
 
 _keeping = ExitStack()  # namespaces stay open, so that no other gets their number
 atexit.register(_keeping.close)

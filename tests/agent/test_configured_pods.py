@@ -18,8 +18,6 @@ import msgspec
 import pytest
 
 from ovnloom.agent.main import Agent, Options
-from ovnloom.agent.netns import inside as in_namespace
-from ovnloom.agent.netns import opened
 from ovnloom.core.config import ClusterConfig, Config
 from ovnloom.core.hooks import AgentHooks
 from ovnloom.core.kube.client import Client
@@ -27,6 +25,8 @@ from ovnloom.core.kube.wire import decode
 from ovnloom.core.plugin_host.loading import load
 from ovnloom.core.plugin_host.plugins import AGENT, NoSettings, PluginSet
 from ovnloom.sdk import IPS, POD_CONFIGS, PODS, SUBNETS, ExtraInterface, Kind, Plugin, PodConfig, hookimpl
+from ovnloom.sdk.internal.kernel.netns import inside as in_namespace
+from ovnloom.sdk.internal.kernel.netns import opened
 from ovnloom.sdk.names import CONFIGURED_BY, NETWORKS
 from ovnloom.sdk.node import Address, ForEntry, InterfaceAddresses, NextHop, NftElement, NftMap, PodNetworkState, PodRoute, Sysctl
 from ovnloom.sdk.testing import node, pod

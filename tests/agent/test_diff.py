@@ -3,13 +3,11 @@
 from __future__ import annotations
 
 import re
-from dataclasses import replace
 from typing import Any
 
 import pytest
 
-from ovnloom.agent.diff import kernel_writes, network_mtu, switch_writes, tunnel_writes
-from ovnloom.agent.kernel import Kernel, LinkState, RouteState
+from ovnloom.agent.diff import network_mtu, switch_writes, tunnel_writes
 from ovnloom.agent.nft import render
 from ovnloom.agent.ovs import Bridge, Interface, Port, Switch
 from ovnloom.agent.traffic import traffic_writes
@@ -22,101 +20,11 @@ from ovnloom.core.desired.host import (
     OvsExternalId,
     OvsPort,
     PortExternalId,
-    Route,
     Sysctl,
     Unchanged,
     checked,
     merge,
 )
-
-JOIN = Route("100.64.0.0/16", "ovn0")
-PODS = Route("10.16.0.0/16", "ovn0", "100.64.0.1", "192.0.2.2")
-WANTED: list[HostState] = [
-    Link("ovn0", "0a:00:00:00:00:01"),
-    Sysctl("net/ipv4/ip_forward", "1"),
-    Address("ovn0", "100.64.0.2/16"),
-    JOIN,
-    PODS,
-]
-HELD = Kernel(
-    links={"ovn0": LinkState(7, "0a:00:00:00:00:01", 1500, True, False)},
-    addresses=frozenset({Address("ovn0", "100.64.0.2/16")}),
-    routes=frozenset({RouteState(replace(JOIN, source="100.64.0.2"), ours=False), RouteState(PODS, ours=True)}),
-    sysctls={"net/ipv4/ip_forward": "1"},
-    tunnel="eth1",
-    mtu=1600,
-)
-
-
-def test_nothing_is_written_when_nothing_differs() -> None:
-    writes = kernel_writes(WANTED, HELD, 1500, True)
-    assert writes.count == 0 and not writes.blocked
-
-
-@pytest.mark.parametrize(
-    ("state", "wanted"),
-    [
-        ({"mac": "0a:00:00:00:00:02"}, Link("ovn0", "0a:00:00:00:00:01", 1500, checksum=False)),
-        ({"mtu": 1400}, Link("ovn0", "0a:00:00:00:00:01", 1500, checksum=False)),
-        ({"up": False}, Link("ovn0", "0a:00:00:00:00:01", 1500, checksum=False)),
-        ({"checksum": True}, Link("ovn0", "0a:00:00:00:00:01", 1500, checksum=False)),
-    ],
-    ids=str,
-)
-def test_a_link_that_differs_is_set(state: dict[str, object], wanted: Link) -> None:
-    held = replace(HELD, links={"ovn0": replace(HELD.links["ovn0"], **state)})  # type: ignore[arg-type]
-    assert kernel_writes(WANTED, held, 1500, True).ensure == [wanted]
-
-
-def test_checksum_offload_is_left_alone_with_the_kernels_datapath() -> None:
-    held = replace(HELD, links={"ovn0": replace(HELD.links["ovn0"], checksum=True)})
-    assert kernel_writes(WANTED, held, 1500, False).count == 0
-
-
-def test_on_a_fresh_link_all_comes_in_order_and_the_kernel_makes_the_join_route() -> None:
-    held = Kernel(links={"ovn0": LinkState(7, "", 1500, False, True)}, sysctls={"net/ipv4/ip_forward": "0"}, mtu=1600)
-    kinds = [type(value) for value in kernel_writes(WANTED, held, 1500, True).ensure]
-    assert kinds == [Link, Sysctl, Address, Route]
-    assert PODS in kernel_writes(WANTED, held, 1500, True).ensure
-
-
-def test_a_lost_join_route_comes_back() -> None:
-    held = replace(HELD, routes=frozenset({RouteState(PODS, ours=True)}))
-    assert kernel_writes(WANTED, held, 1500, True).ensure == [JOIN]
-
-
-def test_only_our_own_routes_and_managed_addresses_go() -> None:
-    ours, foreign = Route("10.17.0.0/16", "ovn0", "100.64.0.1"), Route("172.16.0.0/12", "ovn0", "100.64.0.9")
-    held = replace(
-        HELD,
-        addresses=HELD.addresses | {Address("ovn0", "100.64.0.9/16"), Address("eth0", "192.0.2.2/24")},
-        routes=HELD.routes | {RouteState(ours, True), RouteState(foreign, False)},
-    )
-    assert kernel_writes(WANTED, held, 1500, True).remove == [Address("ovn0", "100.64.0.9/16"), ours]
-
-
-def test_a_route_with_another_source_is_replaced() -> None:
-    held = replace(HELD, routes=HELD.routes - {RouteState(PODS, True)} | {RouteState(replace(PODS, source="192.0.2.9"), True)})
-    writes = kernel_writes(WANTED, held, 1500, True)
-    assert writes.ensure == [PODS] and writes.remove == [replace(PODS, source="192.0.2.9")]
-
-
-def test_of_two_ways_to_one_place_the_one_that_is_there_stays() -> None:
-    first, second = Route("10.20.0.2/32", "ovn0"), Route("10.20.0.2/32", "vpc-b")
-    links = {**HELD.links, "vpc-b": LinkState(8, "", 1500, True, False)}
-    for there in (first, second):
-        held = replace(HELD, links=links, routes=HELD.routes | {RouteState(there, ours=True)})
-        assert kernel_writes([*WANTED, first, second], held, 1500, True).count == 0
-
-
-def test_what_has_to_wait_is_said_once() -> None:
-    writes = kernel_writes(WANTED, Kernel(), 1500, True)
-    assert writes.count == 0
-    assert writes.blocked == ["there is no device ovn0 yet", "the kernel has no setting net/ipv4/ip_forward yet"]
-
-
-def test_without_a_tunnel_device_the_mtu_is_not_guessed() -> None:
-    assert any("ovn-encap-ip" in message for message in kernel_writes(WANTED, HELD, 0, True).blocked)
 
 
 @pytest.mark.parametrize(
@@ -186,7 +94,7 @@ def test_a_missing_bridge_blocks() -> None:
     switch = held_switch()
     switch.bridges = {}
     writes = switch_writes([PORT], switch)
-    assert not writes.operations and writes.blocked == ["the switch has no bridge br-int yet"]
+    assert not writes.operations and writes.blocked == {PORT.key: "the switch has no bridge br-int yet"}
 
 
 def test_two_plugins_that_contradict_each_other_are_both_named() -> None:

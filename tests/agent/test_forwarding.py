@@ -9,7 +9,8 @@ from pathlib import Path
 
 import pytest
 
-from ovnloom.agent import forwarding, netns, nft
+from ovnloom.agent import forwarding
+from ovnloom.sdk.internal.kernel import netns, nftables
 from tests.agent.node import need_node, root_folder, sh, wait
 
 pytestmark = pytest.mark.node
@@ -62,7 +63,7 @@ async def test_rules_come_where_the_default_begins(table: str, chain: str, place
     need_node()
 
     def work() -> None:
-        nft.run("-f", "-", text=table)
+        nftables.run("-f", "-", text=table)
         before = rules(chain)
         wanted = before if place is None else [*before[:place], *OURS, *before[place:]]
         for _ in range(2):
@@ -78,9 +79,9 @@ async def test_a_default_that_comes_before_our_rules_is_overtaken() -> None:
     need_node()
 
     def work() -> list[str]:
-        nft.run("-f", "-", text=DOCKER)
+        nftables.run("-f", "-", text=DOCKER)
         forwarding.open_nftables(["ovn0"])
-        nft.run("insert", "rule", "ip", "filter", "FORWARD", "drop")
+        nftables.run("insert", "rule", "ip", "filter", "FORWARD", "drop")
         forwarding.open_nftables(["ovn0"])
         return rules("ip filter FORWARD")
 

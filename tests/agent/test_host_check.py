@@ -7,11 +7,12 @@ import subprocess
 
 import pytest
 
-from ovnloom.agent import firewall_probe, forwarding, netns, nft
+from ovnloom.agent import firewall_probe, forwarding
 from ovnloom.agent.condition import NodeWithConditions
 from ovnloom.agent.firewall_probe import Tunnel
 from ovnloom.agent.host_check import HostCheck, tunnel_of
 from ovnloom.core.kube.resource import Metadata
+from ovnloom.sdk.internal.kernel import netns, nftables
 from ovnloom.sdk.names import TUNNEL_ADDRESSES, TUNNEL_OVERHEAD
 from tests.agent.conftest import PATIENCE, Bed
 from tests.agent.node import need_node, sh, wait
@@ -49,7 +50,7 @@ async def test_the_kernel_decides_whether_tunnels_pass(tunnel: Tunnel, rule: str
     need_node()
 
     def work() -> list[str]:
-        nft.run(f"{CLOSED}; add rule inet own in {rule}")
+        nftables.run(f"{CLOSED}; add rule inet own in {rule}")
         before = sh("nft", "list", "ruleset"), sh("ip", "link")
         found = faults(tunnel)
         assert (sh("nft", "list", "ruleset"), sh("ip", "link")) == before
@@ -78,9 +79,11 @@ async def test_forwarding_is_a_fault_only_where_the_agent_cannot_open_it() -> No
     need_node()
 
     def work() -> None:
-        nft.run("add table inet own; add chain inet own f { type filter hook forward priority 0; }; add rule inet own f iifname ovn0 drop")
+        nftables.run(
+            "add table inet own; add chain inet own f { type filter hook forward priority 0; }; add rule inet own f iifname ovn0 drop"
+        )
         assert not faults(), "its author means it"
-        nft.run("flush ruleset")
+        nftables.run("flush ruleset")
         with subprocess.Popen(["nft", "-i"], stdin=subprocess.PIPE, stdout=subprocess.DEVNULL, text=True) as owner:
             assert owner.stdin
             owner.stdin.write(
@@ -103,7 +106,7 @@ async def test_a_firewall_is_noticed_when_it_starts_and_when_it_is_mended(bed: B
     task = asyncio.create_task(check.run())
     try:
         for command, faulty in ((CLOSED, True), ("add rule inet own in udp dport 6081 accept", False), ("flush chain inet own in", True)):
-            nft.run(command)
+            nftables.run(command)
             await asyncio.wait_for(host.changes.wait_until(lambda: bool(check.warnings) == faulty), 20)  # noqa: B023
         assert not check.errors and host.tunnel_link == "eth1"
     finally:

@@ -15,8 +15,8 @@ from pathlib import Path
 
 import pytest
 
-from ovnloom.agent import nft
 from ovnloom.plugins.encryption import rules
+from ovnloom.sdk.internal.kernel import nftables
 from tests.agent.conftest import running
 from tests.agent.node import Node, root_folder, sh
 from tests.conventions import repository
@@ -64,10 +64,10 @@ def fatal_sets() -> list[str]:
 
 
 async def test_the_sets_of_the_released_agent_are_replaced_by_harmless_ones(a_node: Node, hosts_nft: str) -> None:
-    nft.run("-f", "-", text=RELEASED)
+    nftables.run("-f", "-", text=RELEASED)
     assert fatal_sets() == ["nodes4"], "this test no longer sees the fault"
     steering = rules.Steering(("192.0.2.1", "fd00::1"), (6081, 4789), {}, strict=True, clear_networks=("10.0.0.0/8",))
-    nft.run("-f", "-", text=rules.tables(steering, by_bridge=False))
+    nftables.run("-f", "-", text=rules.tables(steering, by_bridge=False))
     async with running(a_node) as bed:
         await bed.ready()
         await bed.settled()

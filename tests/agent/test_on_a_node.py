@@ -10,7 +10,6 @@ from pathlib import Path
 import pytest
 
 from ovnloom.agent import attach
-from ovnloom.agent import netns as netns_of
 from ovnloom.agent.ra_guard import mark_older_ports
 from ovnloom.core.config import ClusterConfig
 from ovnloom.core.desired.host import HostState, Route
@@ -18,6 +17,7 @@ from ovnloom.core.hooks import AgentHooks, hookimpl
 from ovnloom.core.kube.kinds import PODS, Pod
 from ovnloom.core.plugin_host.plugins import NoSettings, Plugin, PluginSet
 from ovnloom.core.reading.view import View
+from ovnloom.sdk.internal.kernel import netns as netns_of
 from ovnloom.sdk.names import MAY_ROUTE
 from tests.agent.conftest import PATIENCE, POD_NOTES, Answer, Bed, meta, running
 from tests.agent.node import Node, advertise_router, in_namespace, pod_namespace, sh, wait

@@ -10,8 +10,9 @@ from uuid import uuid4
 
 import pytest
 
-from ovnloom.agent import netns, nft
+from ovnloom.agent import nft
 from ovnloom.core.desired.host import NftRule, NftSet
+from ovnloom.sdk.internal.kernel import netns, nftables
 from tests.agent.node import in_namespace, need_node, pod_namespace, sh
 from tests.agent.test_node_state import a_node, state, subnet
 
@@ -80,10 +81,10 @@ async def test_who_asks(version: int, mode: str) -> None:
 
     def work(pod: int) -> str:
         lay_out(name)
-        nft.run("-f", "-", text=table)
+        nftables.run("-f", "-", text=table)
         target, source = POD[version], ""
         if mode == "dnat":
-            nft.run("-f", "-", text=PROXY)
+            nftables.run("-f", "-", text=PROXY)
             target = SERVICE[version]
         elif mode == "ipvs":
             # this kernel may lack it: the packet is as IPVS leaves it, from the Service's address on kube-ipvs0 to the pod

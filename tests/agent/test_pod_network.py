@@ -13,11 +13,12 @@ from uuid import uuid4
 
 import pytest
 
-from ovnloom.agent import kernel, netns, veth
+from ovnloom.agent import veth
 from ovnloom.agent.pod_network import nft_script
 from ovnloom.agent.pod_network.nft_script import Table
 from ovnloom.agent.veth import PodInterface
 from ovnloom.core.desired.pod_network import checked
+from ovnloom.sdk.internal.kernel import netns
 from ovnloom.sdk.node import (
     Address,
     ForEntry,
@@ -29,7 +30,6 @@ from ovnloom.sdk.node import (
     PodRoute,
     PodRoutingRule,
     RateLimit,
-    Route,
     Sysctl,
     Translation,
 )
@@ -276,7 +276,7 @@ def test_what_is_refused_is_named_and_the_last_good_state_stays(network: Network
     assert "@none" in error and state(pod) == before
     unusable = [PodRoute("192.0.2.0/24", (NextHop("net1", "203.0.113.1"),)), Address("net7", "192.0.2.1")]
     assert outcome_of(pod.path, [*good, *unusable]).errors == [
-        "address net7 192.0.2.1/32: the pod has no interface net7",
+        "address net7 192.0.2.1/32: there is no interface net7",
         "route 192.0.2.0/24 table 254: Nexthop has invalid gateway",
     ]
     assert apply(pod.path, good) == 0
@@ -308,7 +308,7 @@ def test_a_refused_value_costs_only_its_entry(network: Network) -> None:
 
 def test_what_the_pod_had_before_stays(network: Network) -> None:
     pod = network.pod
-    pod.inside(lambda: kernel.ensure([Route("0.0.0.0/0", "eth0", "10.0.0.1"), Route("192.0.2.0/24", "eth0", "10.0.0.1")]))  # as ADD does
+    pod.run("ip route replace default via 10.0.0.1 proto 111; ip route replace 192.0.2.0/24 via 10.0.0.1 proto 111")  # as ADD does
     pod.run("ip route add 192.0.2.0/24 via 10.0.0.9 table 7 proto bgp; ip rule add priority 5 table 7")
     before = state(pod)
     apply(pod.path, [Address("eth0", "10.0.0.2/24"), PodRoute("0.0.0.0/0", (NextHop("eth0", "10.0.0.9"),)), PodRoute("::/0", table=7)])

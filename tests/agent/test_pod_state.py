@@ -13,7 +13,6 @@ from typing import NamedTuple
 
 import pytest
 
-from ovnloom.agent import netns
 from ovnloom.agent.main import Agent, Options
 from ovnloom.core.config import ClusterConfig, Config
 from ovnloom.core.hooks import AgentHooks, hookimpl
@@ -25,6 +24,7 @@ from ovnloom.core.plugin_host.loading import load
 from ovnloom.core.plugin_host.plugins import AGENT, NoSettings, Plugin, PluginSet
 from ovnloom.core.reading.view import View
 from ovnloom.plugins.qos import kernel
+from ovnloom.sdk.internal.kernel import netns
 from ovnloom.sdk.node import HostState, NodeContext, NodeWorker, OvsQos, Sysctl
 from tests.agent.conftest import PATIENCE, Bed, running
 from tests.agent.node import Node, pod_namespace, sh

@@ -2,9 +2,9 @@
 
 from __future__ import annotations
 
-from ovnloom.agent import kernel, netns
-from ovnloom.agent.diff import kernel_writes
+from ovnloom.agent import kernel
 from ovnloom.core.desired.host import HostState, Route, Rule
+from ovnloom.sdk.internal.kernel import netns
 from tests.agent.node import need_node, sh
 
 WANTED: list[HostState] = [
@@ -20,10 +20,8 @@ async def test_what_is_wanted_is_made_and_nothing_is_left() -> None:
     need_node()
 
     def converge(wanted: list[HostState]) -> tuple[int, list[str]]:
-        writes = kernel_writes(wanted, kernel.read_state(["lan"], (), ""), 1500, False)
-        refused = kernel.ensure(writes.ensure)
-        kernel.remove(writes.remove)
-        return writes.count, refused
+        outcome = kernel.reconcile(wanted, 1500)
+        return len(outcome.written), list(outcome.refused)
 
     def shown() -> str:
         return "".join(sh("ip", family, *what) for family in ("-4", "-6") for what in (("rule",), ("route", "show", "table", "all")))
@@ -42,7 +40,7 @@ async def test_what_is_wanted_is_made_and_nothing_is_left() -> None:
         sh("ip", "route", "flush", "table", "100")
         assert converge(WANTED) == (2, [])
         far = Route("0.0.0.0/0", "", "198.51.100.1", table=101)
-        assert converge([*WANTED, far]) == (1, ["route 0.0.0.0/0 table 101: Network is unreachable"])
+        assert converge([*WANTED, far]) == (0, [far.key])
         assert converge([]) == (5, [])
         assert "proto 111" not in (left := shown()) and "10.20.0.0" not in left and "from 10.30.0.0/24 lookup 100" in left
 
@@ -58,10 +56,7 @@ async def test_a_way_with_an_mtu_of_its_own() -> None:
             Route("10.99.0.0/16", "lan", "192.0.2.2", "192.0.2.9", mtu=mtu),
             Route("fd99::/64", "lan", "2001:db8::2", "2001:db8::9", mtu=mtu),
         ]
-        writes = kernel_writes(wanted, kernel.read_state(["lan"], (), ""), 1500, False)
-        kernel.ensure(writes.ensure)
-        kernel.remove(writes.remove)
-        return writes.count
+        return len(kernel.reconcile(wanted, 1500).written)
 
     def shown() -> list[bool]:
         return ["mtu 1300" in sh("ip", "route", "show", "10.99.0.0/16"), "mtu 1300" in sh("ip", "-6", "route", "show", "fd99::/64")]

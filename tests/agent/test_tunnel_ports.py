@@ -11,8 +11,9 @@ from typing import NamedTuple
 
 import pytest
 
-from ovnloom.agent import netns, nft
+from ovnloom.agent import nft
 from ovnloom.core.desired.host import NftRule, NftSet
+from ovnloom.sdk.internal.kernel import netns, nftables
 from tests.agent.node import need_node, pod_namespace, sh
 from tests.agent.test_node_state import a_node, default_subnet, of, state
 
@@ -48,7 +49,7 @@ class Place(NamedTuple):
 
     async def nft(self, text: str) -> None:
         with netns.opened(f"/run/netns/{self.name}") as fd:
-            await netns.inside(fd, lambda: nft.run("-f", "-", text=text))
+            await netns.inside(fd, lambda: nftables.run("-f", "-", text=text))
 
 
 class Lan(NamedTuple):

@@ -6,8 +6,8 @@ import json
 from dataclasses import replace
 from pathlib import Path
 
-from ovnloom.agent.netlink.rtnetlink import Message
 from ovnloom.agent.uplink.note import BOOT_ID_FILE, TakeoverNote, TakeoverNotes
+from ovnloom.sdk.internal.kernel.rtnetlink import Message
 
 
 def test_the_format_of_a_note_stays(tmp_path: Path) -> None:

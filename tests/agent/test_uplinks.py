@@ -12,11 +12,11 @@ from pathlib import Path
 
 import pytest
 
-from ovnloom.agent.netlink.rtnetlink import Device
 from ovnloom.agent.ovs import SwitchError
 from ovnloom.agent.uplink import bypass, carrier, dbus, networkd, takeover, uplinks, vlan, vswitchd
 from ovnloom.agent.uplink.note import TakeoverNotes
 from ovnloom.core.desired.host_uplink import Uplink, UplinkReport
+from ovnloom.sdk.internal.kernel.rtnetlink import Device
 from tests.agent import uplink_agent
 from tests.agent.node import Node, need_node, node, sh, wait
 from tests.agent.uplink_agent import OFFICE, PATIENCE, until

@@ -12,7 +12,8 @@ from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from typing import TypeVar
 
-from ovnloom.agent import kernel, netns
+from ovnloom.sdk.internal.kernel import netns
+from ovnloom.sdk.internal.kernel.settings import set_checksum
 from tests.agent.node import pod_namespace, sh
 
 T = TypeVar("T")
@@ -115,7 +116,7 @@ def wire() -> Iterator[Wire]:
         sh("ip", "link", "set", "eth0", "up")
         for address in (f"{ROUTER}/24", f"{API}/32"):
             made.router("address", "add", address, "dev", "eth0")
-        made.there(lambda: kernel.set_checksum("eth0", False))  # a switch in userspace gets packets as a real NIC would
+        made.there(lambda: set_checksum("eth0", False))  # a switch in userspace gets packets as a real NIC would
         with made.api():
             yield made
 

@@ -13,9 +13,9 @@ from http.client import HTTPException, HTTPSConnection
 from typing import Any, NamedTuple
 from urllib.parse import urlencode, urlsplit
 
-from ovnloom.agent import netns
 from ovnloom.sandbox.command import CommandFailed
 from ovnloom.sandbox.plan import Plan
+from ovnloom.sdk.internal.kernel import netns
 
 Json = dict[str, Any]
 DISCOVERY = "application/json;g=apidiscovery.k8s.io;v=v2;as=APIGroupDiscoveryList"

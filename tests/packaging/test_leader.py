@@ -13,30 +13,11 @@ import pytest
 from ovnloom.cli import central, leader, local_database
 from ovnloom.core.base.errors import ConfigError
 from ovnloom.core.kube.client import Client
-from ovnloom.core.ovn.monitor import Tables
 from tests.functional.apiserver import ApiServer
 from tests.packaging.box import Box
 from tests.packaging.members import Members
 
 LABELS = (leader.NB, leader.SB, leader.NORTHD)
-
-
-@pytest.mark.parametrize(
-    ("changes", "leads"),
-    [
-        ([{"initial": {"leader": True, "connected": True}}], True),
-        ([{"initial": {"connected": True}}], False),  # a boolean that is false is left out
-        ([{"initial": {"connected": True}}, {"modify": {"leader": True}}], True),
-        ([{"initial": {"leader": True, "connected": True}}, {"modify": {"connected": False}}], False),
-        ([{"insert": {"leader": True, "connected": True}}, {"delete": None}], False),
-    ],
-)
-def test_updates_of_the_database_row(changes: list[dict[str, object]], leads: bool) -> None:
-    tables: Tables = {"Database": {}}
-    for change in changes:
-        local_database.apply_update(tables, {"Database": {"uuid": change}})
-    row = tables["Database"].get("uuid", {})
-    assert bool(row.get("leader") and row.get("connected")) is leads
 
 
 @pytest.mark.parametrize("remote", ["tcp:10.0.0.1:6641", "ssl:10.0.0.1:6641"])

@@ -12,7 +12,8 @@ from pathlib import Path
 import jeepney
 import pytest
 
-from ovnloom.agent import netlink, uplink
+from ovnloom.agent import uplink
+from ovnloom.sdk.internal import kernel
 from tests.packaging.box import PATIENCE, Box, wait_for
 
 pytestmark = [pytest.mark.ovn, pytest.mark.node]
@@ -286,7 +287,7 @@ TAKE = """
 from pathlib import Path
 from ovnloom.agent.uplink import configuration, device
 from ovnloom.agent.uplink.note import TakeoverNote, TakeoverNotes
-from ovnloom.agent.netlink.rtnetlink import Netlink
+from ovnloom.sdk.internal.kernel.rtnetlink import Netlink
 with Netlink() as netlink:
     nic, bridge = (device.by_name(netlink.devices(), name) for name in ("eth0", "br-office"))
     had = configuration.read(netlink, nic)
@@ -300,7 +301,7 @@ SOURCES = {"PYTHONPATH": "/tmp/src"}
 
 def take_nic(node: Node) -> None:
     """``eth0`` is in the bridge of a physical network, which has its address."""
-    for package in (uplink, netlink, jeepney):
+    for package in (uplink, kernel, jeepney):
         shutil.copytree(package.__path__[0], node.box.path(f"/tmp/src/{package.__name__.replace('.', '/')}"))
     ids = ("datapath_type=netdev", "external_ids:ovnloom-network=office", "external_ids:vendor=kube-ovn")
     node.vsctl("add-br", "br-office", "--", "set", "Bridge", "br-office", *ids, "--", "add-port", "br-office", "eth0")

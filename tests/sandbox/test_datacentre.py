@@ -11,10 +11,10 @@ from uuid import uuid4
 
 import pytest
 
-from ovnloom.agent import netns
 from ovnloom.sandbox import datacentre, network, teardown
 from ovnloom.sandbox.paths import default_cache
 from ovnloom.sandbox.plan import GATEWAY, OUTSIDE, VLANS, Options, Plan, in_vlan, in_vlan6, make_plan, management, management6
+from ovnloom.sdk.internal.kernel import netns
 from tests.agent.node import in_namespace
 from tests.sandbox.test_life import lacking, pytestmark, seen
 

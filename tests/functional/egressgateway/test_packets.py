@@ -12,7 +12,6 @@ from time import monotonic
 
 import pytest
 
-from ovnloom.agent import netns
 from ovnloom.cli.trace import report
 from ovnloom.cli.trace.ends import TraceRequest
 from ovnloom.cli.trace.flows import MARK, Probe
@@ -22,6 +21,7 @@ from ovnloom.core.ovn.session import Session
 from ovnloom.plugins.acl.model import NETWORK_POLICIES
 from ovnloom.plugins.egressgateway.agent import EgressGatewayAgent
 from ovnloom.sdk import PODS
+from ovnloom.sdk.internal.kernel import netns
 from ovnloom.sdk.names import ANNOTATION, IP_ADDRESS, LOGICAL_SWITCH
 from ovnloom.sdk.testing import FakeCluster, pod
 from tests.agent.node import in_namespace, need_node, sh

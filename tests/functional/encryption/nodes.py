@@ -23,11 +23,11 @@ from datetime import UTC, datetime
 from pathlib import Path
 from typing import Any, TypeVar
 
-from ovnloom.agent import netns
 from ovnloom.cli import certificates
 from ovnloom.plugins.encryption import programs
 from ovnloom.plugins.encryption.model import TUNNEL_MODE, WIREGUARD_KEYS
 from ovnloom.sandbox.ready import until
+from ovnloom.sdk.internal.kernel import netns
 from tests.agent.node import Node, in_namespace, pod_namespace, root_folder, sh, wait
 from tests.functional.apiserver import ApiServer
 from tests.functional.ovn_server import mounted

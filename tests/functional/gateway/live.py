@@ -12,11 +12,11 @@ from typing import Any, cast
 
 import msgspec
 
-from ovnloom.agent import netns
 from ovnloom.core.kube.kinds import IPS, PODS, Ip
 from ovnloom.core.kube.names import CHASSIS, OWNER_UID
 from ovnloom.core.ovn.session import Session
 from ovnloom.core.plugin_host.plugins import Plugin
+from ovnloom.sdk.internal.kernel import netns
 from ovnloom.sdk.names import POD_MTU
 from ovnloom.sdk.simulation.dry_run import plain
 from ovnloom.sdk.testing import node

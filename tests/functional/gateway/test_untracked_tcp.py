@@ -10,7 +10,8 @@ from functools import partial
 
 import pytest
 
-from ovnloom.agent import netns, nft
+from ovnloom.agent import nft
+from ovnloom.sdk.internal.kernel import netns, nftables
 from tests.agent.conftest import Bed, a_node, bed
 from tests.functional.gateway.live import OUTSIDE, live_cluster
 from tests.functional.gateway.test_packets import MASQUERADED, member, subnet
@@ -30,7 +31,7 @@ async def raw_tcp(path: str) -> socket.socket:
 async def test_only_replies_to_a_routed_host_keep_the_pods_address(bed: Bed) -> None:
     async with live_cluster(bed) as live:
         await live.apply(subnet("web", 23, natOutgoing=True), member("one", "web"))
-        table, own = await nft.current_table(), live.address("one", 6)
+        table, own = nftables.run("list", "table", "inet", nft.TABLE), live.address("one", 6)
         with await raw_tcp(live.spaces["one"]) as pod, await raw_tcp(live.outside) as host:
 
             async def seen_as(port: int, flags: int, tries: int = 20) -> str:
@@ -46,4 +47,4 @@ async def test_only_replies_to_a_routed_host_keep_the_pods_address(bed: Bed) -> 
             assert await seen_as(81, ACK) == MASQUERADED[1], "so that the host resets it"
             assert [await seen_as(82, flags, 2) for flags in (FIN | ACK, RST)] == ["", ""]
             assert [await seen_as(83, flags) for flags in (SYN | ACK, FIN | ACK, ACK)] == [own] * 3
-        assert await nft.current_table() == table, "the agent would write it again"
+        assert not nftables.NftTables(f"inet {nft.TABLE}").apply(table), "the agent would write it again"

@@ -11,12 +11,12 @@ from contextlib import AsyncExitStack, ExitStack, asynccontextmanager, contextma
 from dataclasses import dataclass
 from typing import Any
 
-from ovnloom.agent import netns
 from ovnloom.core.kube.client import Client
 from ovnloom.plugins.interconnect.controller import IcController
 from ovnloom.plugins.interconnect.link import LocalOvn
 from ovnloom.plugins.interconnect.plugin import InterconnectPlugin
 from ovnloom.sdk import net
+from ovnloom.sdk.internal.kernel import netns
 from ovnloom.sdk.names import ANNOTATION, CHASSIS, IC_GATEWAY_LABEL
 from ovnloom.sdk.testing import run_command
 from tests.agent.node import in_namespace, sh

@@ -19,8 +19,9 @@ from urllib.parse import urlsplit
 
 import aiohttp
 
-from ovnloom.agent import conflist, netns
+from ovnloom.agent import conflist
 from ovnloom.agent.veth import host_end
+from ovnloom.sdk.internal.kernel import netns
 from ovnloom.sdk.names import ANNOTATION, MACHINE_PODS
 from tests.agent.node import Node, need_node, pod_namespace, sh
 from tests.functional.apiserver import ApiServer

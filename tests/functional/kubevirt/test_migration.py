@@ -11,7 +11,7 @@ from itertools import count
 
 import pytest
 
-from ovnloom.agent import kernel
+from ovnloom.sdk.internal.kernel.settings import set_checksum
 from tests.agent.node import sh
 from tests.functional.controller.conftest import CRDS, until
 from tests.functional.kubevirt.cluster import BRIDGE, MACHINE, NAMESPACE, PORT, Cluster, RunningPod, plain_pod, two_nodes
@@ -61,7 +61,7 @@ async def test_a_machine_moves_and_keeps_its_connection(ovn: Ovn) -> None:
         cluster.bridge(source)
         await _check_succeeds(cluster, source)
         guest, numbers, pods = Guest(cluster, source), count(1), [source.manifest]
-        await guest.itself.inside(lambda: kernel.set_checksum("eth0", False))
+        await guest.itself.inside(lambda: set_checksum("eth0", False))
 
         async def reached(tries: int = PATIENT) -> bool:
             return await asyncio.to_thread(answers, client.space, source.address, tries)

@@ -11,9 +11,9 @@ from typing import Any, NamedTuple
 
 import pytest
 
-from ovnloom.agent import netns
 from ovnloom.plugins.loadbalancer.plugin import LoadBalancerPlugin
 from ovnloom.plugins.underlay.plugin import UnderlayPlugin
+from ovnloom.sdk.internal.kernel import netns
 from ovnloom.sdk.names import LOAD_BALANCER_IPS, LOGICAL_SWITCH
 from ovnloom.sdk.testing import pod
 from tests.agent.conftest import Bed, a_node, bed

@@ -16,7 +16,7 @@ from contextlib import ExitStack, contextmanager, suppress
 from dataclasses import dataclass, field
 from pathlib import Path
 
-from ovnloom.agent import netns
+from ovnloom.sdk.internal.kernel import netns
 from tests.agent.node import in_namespace, pod_namespace, sh, wait
 from tests.functional.ovn_server import Ovn
 from tests.functional.ports import listens

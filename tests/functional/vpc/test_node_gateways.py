@@ -10,10 +10,10 @@ from functools import partial
 
 import pytest
 
-from ovnloom.agent import netns
 from ovnloom.agent.host import Host
 from ovnloom.agent.ovs import Switch
 from ovnloom.plugins.nat.agent import NatAgent
+from ovnloom.sdk.internal.kernel import netns
 from ovnloom.sdk.testing import FakeCluster, pod
 from tests.agent.node import in_namespace, need_node, sh
 from tests.functional.acl.tracing import Recorder

@@ -10,6 +10,7 @@ from ovnloom.plugins.gateway import reachable
 from ovnloom.plugins.gateway.agent import GatewayAgent
 from ovnloom.plugins.node.agent import NodeAgent
 from ovnloom.plugins.subnet.agent import SubnetAgent
+from ovnloom.sdk.internal.kernel import netns, nftables
 from ovnloom.sdk.node import HostState, NftRule, NftSet, Route, Rule
 from ovnloom.sdk.testing import FakeCluster
 from tests.agent.node import need_node
@@ -87,5 +88,6 @@ async def test_the_kernel_takes_all_of_it(cluster: FakeCluster) -> None:
     plugins = {"node": NodeAgent, "subnet": SubnetAgent, "gateway": GatewayAgent}
     wanted, conflicts = merge([(name, cluster.node_state(plugin, "n1")) for name, plugin in plugins.items()])
     assert not conflicts
-    printed = await nft.printed(nft.render(value for value in wanted.values() if isinstance(value, NftSet | NftRule)))
+    text = nft.render(value for value in wanted.values() if isinstance(value, NftSet | NftRule))
+    printed = await netns.in_new(lambda: nftables.run("-f", "-", text=text) + nftables.run("list", "ruleset"))
     assert "snat ip6 to fd99::7 fully-random" in printed

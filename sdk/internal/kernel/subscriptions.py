@@ -4,8 +4,10 @@ from __future__ import annotations
 
 import asyncio
 import socket
-from collections.abc import Callable
-from contextlib import ExitStack
+from collections.abc import Callable, Iterable, Iterator
+from contextlib import ExitStack, contextmanager
+
+from ovnloom.sdk.internal.kernel.rtnetlink import NETFILTER, attribute, u32
 
 # RTNLGRP_… of rtnetlink(7), for both families. NETCONF has forwarding, rp_filter and a few more sysctls.
 LINKS, NEIGHBOURS, TC, ADDRESSES, ROUTES, RULES, NETCONF = (1,), (3,), (4,), (5, 9), (7, 11), (8, 19), (24, 25)
@@ -24,6 +26,16 @@ def listen(sock: socket.socket, stack: ExitStack, changed: Callable[[], None], c
     loop = asyncio.get_running_loop()
     loop.add_reader(stack.enter_context(sock), _drain, sock, changed, concerns)
     stack.callback(loop.remove_reader, sock)
+
+
+@contextmanager
+def watching(changed: Callable[[], None], names: Iterable[str], table: int) -> Iterator[None]:
+    """Calls *changed* in the event loop after changes of the routing *table*, and of devices and nftables tables with one of *names*."""
+    marks = [attribute(15, u32(table)), *map(str.encode, names)]  # RTA_TABLE, which is also FRA_TABLE
+    with ExitStack() as stack:
+        for sock in (subscribe(LINKS + ADDRESSES + ROUTES + RULES), subscribe(NFTABLES, NETFILTER)):
+            listen(sock, stack, changed, lambda message: any(mark in message for mark in marks))
+        yield
 
 
 def _drain(sock: socket.socket, changed: Callable[[], None], concerns: Callable[[bytes], bool]) -> None:

@@ -30,7 +30,7 @@ _GONE = (errno.ESRCH, errno.ENOENT, errno.EADDRNOTAVAIL, errno.ENODEV)
 _MAX_PACKET = 1 << 17  # bytes in one system call: the socket's buffer takes no more
 _TYPE_MASK = 0x3FFF  # an attribute's type without the flags NLA_F_NESTED and NLA_F_NET_BYTEORDER
 
-IFLA_ADDRESS, IFLA_IFNAME, IFLA_MTU, IFLA_LINK, IFLA_MASTER, IFLA_LINKINFO, IFLA_IFALIAS = 1, 3, 4, 5, 10, 18, 20
+IFLA_ADDRESS, IFLA_IFNAME, IFLA_MTU, IFLA_LINK, IFLA_MASTER, IFLA_LINKINFO, IFLA_IFALIAS, IFLA_GROUP = 1, 3, 4, 5, 10, 18, 20, 27
 KIND, DATA = 1, 2  # in IFLA_LINKINFO
 BOND_MODE, VLAN_ID = 1, 1  # in the data of these kinds
 
@@ -78,6 +78,8 @@ class Device:
     vlan_id: int = 0
     alias: str = ""
     all_multicast: bool = False
+    arp: bool = True
+    group: int = 0
 
 
 def parse(kind: int, body: bytes) -> Message:
@@ -253,6 +255,8 @@ def _device(message: Message) -> Device:
         vlan_id=number(options.get(VLAN_ID, b"")) if kind == "vlan" else 0,
         alias=_text(message.get(IFLA_IFALIAS)),
         all_multicast=bool(flags & 0x200),
+        arp=not flags & 0x80,
+        group=number(message.get(IFLA_GROUP)),
     )
 
 

@@ -4,13 +4,17 @@ from __future__ import annotations
 
 import errno
 import socket
+from typing import Literal
 
-from ovnloom.agent.netlink.rtnetlink import Device, Netlink
 from ovnloom.core.base import net
+from ovnloom.sdk.internal.kernel.rtnetlink import Device, Netlink
+
+FAMILIES = {4: socket.AF_INET, 6: socket.AF_INET6}
+DEFAULT = {4: "0.0.0.0/0", 6: "::/0"}
 
 
 class Links:
-    """The pod's interfaces as they are now."""
+    """The interfaces of the calling thread's network namespace, as they are now."""
 
     def __init__(self) -> None:
         with Netlink() as reader:
@@ -20,8 +24,12 @@ class Links:
     def index(self, name: str) -> int:
         """Raises ``OSError``."""
         if name not in self.by_name:
-            raise OSError(errno.ENODEV, f"the pod has no interface {name}")
+            raise OSError(errno.ENODEV, f"there is no interface {name}")
         return self.by_name[name].index
+
+
+def version(text: str) -> Literal[4, 6]:
+    return 6 if ":" in text else 4
 
 
 def family_of(text: str) -> socket.AddressFamily:

@@ -1,0 +1,11 @@
+"""For node workers whose changes must happen in an order of their own. It is the code with which the agent reconciles nodes and pods.
+
+Where you can, return values from ``node_state`` instead.
+"""
+
+from ovnloom.sdk.internal.kernel.nftables import NftTables
+from ovnloom.sdk.internal.kernel.reconcile import Kernel
+from ovnloom.sdk.internal.kernel.rules import RoutingRule
+from ovnloom.sdk.internal.kernel.subscriptions import watching
+
+__all__ = ["Kernel", "NftTables", "RoutingRule", "watching"]
