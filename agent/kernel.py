@@ -102,7 +102,7 @@ def _set_routes(kernel: Kernel, routes: Iterable[Route]) -> None:
     for route in sorted(routes, key=lambda route: (bool(route.gateway), route.key)):
         with kernel.attempt(route.key):
             candidates[with_hops(route).key][route.key] = with_hops(route)
-    missing = {}
+    missing: dict[str, PodRoute] = {}
     for place, ways in candidates.items():
         others = [one for one in held[place] if not any(_satisfies(way, one.route) for way in ways.values())]
         if others == held[place]:

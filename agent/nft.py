@@ -4,7 +4,8 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 
-from ovnloom.core.desired.host import CHAINS, NftRule, NftSet, blocks
+from ovnloom.core.desired.host import CHAINS, NftRule, NftSet
+from ovnloom.sdk.internal.host_values import blocks
 
 TABLE = "ovnloom"
 # Not `type ipv4_addr`: with that nft 1.1 stores a description in the kernel on which nft 1.0.6 crashes, in any command for any table.

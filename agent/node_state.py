@@ -8,13 +8,14 @@ import structlog
 
 from ovnloom.agent.plugin_kinds import PluginKinds
 from ovnloom.agent.pod_state import PodStates
-from ovnloom.core.desired.host import HostState, checked, merge
+from ovnloom.core.desired.host import HostState
 from ovnloom.core.desired.host_uplink import Uplink
 from ovnloom.core.kube.kinds import Node
 from ovnloom.core.plugin_host import packages
 from ovnloom.core.plugin_host.plugins import PluginSet
 from ovnloom.core.reading.readers import ReadKey
 from ovnloom.core.reading.view import View
+from ovnloom.sdk.internal.host_values import checked, merge
 
 log = structlog.get_logger()
 

@@ -19,10 +19,11 @@ from ovnloom.agent.announce import announce
 from ovnloom.agent.pod_network.desired import DesiredState
 from ovnloom.agent.pod_network.reconciler import Reconciler
 from ovnloom.core.desired.host import BRIDGE, Address, OneArmedRouter, OvsPort, Sysctl
-from ovnloom.core.desired.pod_network import NextHop, NftChain, PodNetworkState, PodRoute, checked_answer
+from ovnloom.core.desired.pod_network import NextHop, NftChain, PodNetworkState, PodRoute
 from ovnloom.core.kube.names import VENDOR
 from ovnloom.sdk.internal.host_rules import reflect_bfd
 from ovnloom.sdk.internal.kernel import netns
+from ovnloom.sdk.internal.pod_values import checked_answer
 
 log = structlog.get_logger()
 

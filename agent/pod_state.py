@@ -13,7 +13,7 @@ from ovnloom.agent.ovs import Switch
 from ovnloom.agent.request import INTERFACE
 from ovnloom.core.base.errors import Invalid, Retry
 from ovnloom.core.base.multimap import Multimap
-from ovnloom.core.desired.host import HostState, OvsMirror, OvsQos, PortExternalId, Unchanged, checked
+from ovnloom.core.desired.host import HostState, OvsMirror, OvsQos, PortExternalId, Unchanged
 from ovnloom.core.kube.cache import Cache
 from ovnloom.core.kube.kinds import PODS, Pod
 from ovnloom.core.kube.names import DEFAULT_PROVIDER
@@ -21,6 +21,7 @@ from ovnloom.core.kube.resource import Key
 from ovnloom.core.plugin_host.plugins import Plugin, PluginSet
 from ovnloom.core.reading.readers import ReaderIndex, ReadKey
 from ovnloom.core.reading.view import View
+from ovnloom.sdk.internal.host_values import checked
 
 log = structlog.get_logger()
 

@@ -17,12 +17,13 @@ import structlog
 from ovnloom.agent.request import INTERFACE
 from ovnloom.core.base.net import network
 from ovnloom.core.desired.host import MAIN_TABLE, Address, Link, Route
-from ovnloom.core.desired.pod_network import PodRoute, block
+from ovnloom.core.desired.pod_network import PodRoute
 from ovnloom.sdk.internal.kernel.reconcile import PROTOCOL, Kernel
 from ovnloom.sdk.internal.kernel.routes import with_hops
 from ovnloom.sdk.internal.kernel.rules import UNSET, RoutingRule
 from ovnloom.sdk.internal.kernel.settings import write_sysctl
 from ovnloom.sdk.internal.kernel.values import DEFAULT, version
+from ovnloom.sdk.internal.pod_values import block
 
 log = structlog.get_logger()
 

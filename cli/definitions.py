@@ -8,8 +8,8 @@ from typing import Any
 
 import yaml
 
+from ovnloom.cli.crd_manifest import crd
 from ovnloom.core.config import ClusterConfig
-from ovnloom.core.kube.crd_manifest import crd
 from ovnloom.core.kube.kinds import NAMESPACES, NODES, PODS
 from ovnloom.core.kube.pod_config import POD_CONFIGS
 from ovnloom.core.kube.resource import Kind

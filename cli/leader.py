@@ -20,8 +20,8 @@ import structlog
 from ovnloom.cli.local_database import RETRY, connected, follow, socket_path
 from ovnloom.core.kube.client import MERGE_PATCH, ApiError, Client
 from ovnloom.core.ovn.jsonrpc import BadMessage
-from ovnloom.core.ovn.monitor import Tables
 from ovnloom.core.ovn.remote import messages, send
+from ovnloom.sdk.internal.ovn.monitor import Tables
 
 log = structlog.get_logger()
 

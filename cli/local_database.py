@@ -10,7 +10,7 @@ from pathlib import Path
 import structlog
 
 from ovnloom.core.base.errors import ConfigError
-from ovnloom.core.ovn.monitor import Conditions, Tables, monitor
+from ovnloom.sdk.internal.ovn.monitor import Conditions, Tables, monitor
 
 log = structlog.get_logger()
 

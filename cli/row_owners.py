@@ -22,9 +22,9 @@ from typing import Any
 import structlog
 
 from ovnloom.cli.local_database import follow
-from ovnloom.core.ovn.monitor import Conditions, Tables
-from ovnloom.core.ovn.query import rows, select
 from ovnloom.core.ovn.remote import transact
+from ovnloom.sdk.internal.ovn.monitor import Conditions, Tables
+from ovnloom.sdk.internal.ovn.query import rows, select
 
 log = structlog.get_logger()
 

@@ -22,7 +22,7 @@ from typing import Any
 import yaml
 
 from ovnloom.cli import definitions
-from ovnloom.core.kube.crd_manifest import crd as definition_of
+from ovnloom.cli.crd_manifest import crd as definition_of
 from ovnloom.core.plugin_host.plugins import Plugin
 
 ROOT = Path(__file__).resolve().parent.parent

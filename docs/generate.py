@@ -111,6 +111,7 @@ MODULES = {
     "Names that several plugins share: `ovnloom.sdk.names`": "names",
     "Pods in several networks: `ovnloom.sdk.attachments`": "attachments",
     "Deployments that a plugin makes: `ovnloom.sdk.workloads`": "workloads",
+    "Rules that compete: `ovnloom.sdk.rules`": "rules",
     "The static routes of a Vpc: `ovnloom.sdk.routes`": "routes",
     "Replies that go back the way the request came: `ovnloom.sdk.replies`": "replies",
     "Inner addresses when a translation goes: `ovnloom.sdk.translated`": "translated",

@@ -58,9 +58,7 @@ from ovnloom.core.kube.pod_config import POD_CONFIGS, PodConfig
 from ovnloom.core.kube.resource import Fields, Key, Kind, Metadata, Object, Status, key_of, kind_id, older_first
 from ovnloom.core.kube.schema import READY, Conditions, Crd, LabelSelector
 from ovnloom.core.kube.status import IN_PART, condition
-from ovnloom.core.kube.validation import field_errors
 from ovnloom.core.ovn.keys import ParentColumn, RowKey, Value
-from ovnloom.core.ovn.reserved import reserve_priority
 from ovnloom.core.ovn.schema import ParentTable, Table
 from ovnloom.core.plugin_host.unsupported import IGNORE, REFUSE, SUPPORTED, FieldRule, FieldRules, UnsupportedFields
 from ovnloom.core.reading.contexts import Worker, WorkerContext
@@ -69,8 +67,10 @@ from ovnloom.core.reading.view import View
 from ovnloom.sdk.internal.config_maps import CONFIG_MAPS, ConfigMap
 from ovnloom.sdk.internal.ip_objects import ip_object, recorded_ip_object, with_recorded_addresses
 from ovnloom.sdk.internal.match import match_problems
+from ovnloom.sdk.internal.ovn.reserved import reserve_priority
 from ovnloom.sdk.internal.pod_configs import ExtraInterface, config_of, interface_provider, is_forwarding, pod_config, why_no_pod_config
 from ovnloom.sdk.internal.valid_specs import keep_valid_spec, last_valid_spec
+from ovnloom.sdk.internal.validation import field_errors
 from ovnloom.sdk.plugin import Plugin
 from ovnloom.sdk.services import SERVICES, Service
 

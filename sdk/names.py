@@ -10,6 +10,7 @@ from ovnloom.core.kube.names import (
     ALLOCATED,
     ANNOTATION,
     APPLIED_CIDR,
+    APPLIED_SPEC,
     APPROVED,
     CHASSIS,
     CIDR,
@@ -86,7 +87,6 @@ REMOTE_PORT = "remote-port:"
 MAY_ROUTE = "ovnloom.io/may-route"  # on IP objects: "true": the pod may say that it is a router or a DHCP server
 MANAGED_BY = "app.kubernetes.io/managed-by"  # label of objects that are generated from a ConfigMap: its name
 MACHINE_PODS = "ovnloom.io/pods"  # on IP objects of virtual machines: the uids of the pods that may use the port, with commas between
-APPLIED_SPEC = "ovnloom.io/applied-rule"  # on rules for external addresses: the last good ``spec``, which stays while a change is wrong
 REACHED_THROUGH_NODE = "ovnloom.io/reached-through-node"  # on Subnets of other Vpcs: the addresses that their pods reach by their node
 ALLOW_ANY_SENDER = "ovnloom.io/allow-port-security-off"  # "true": pods may send as others
 ALLOW_ROUTES = "ovnloom.io/allow-bgp"  # "true": pods may ask that routers are told where they are

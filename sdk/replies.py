@@ -19,8 +19,8 @@ from ovnloom.core.kube.kinds import SUBNETS, Subnet
 from ovnloom.core.kube.names import in_ovn, localnet_port
 from ovnloom.core.kube.resource import key_of
 from ovnloom.core.ovn.keys import RowKey, Value
-from ovnloom.core.ovn.reserved import reserve_priority
 from ovnloom.core.reading.view import View
+from ovnloom.sdk.internal.ovn.reserved import reserve_priority
 
 __all__ = ["BY_GATEWAY_POD", "DIRECT", "marked_replies", "marked_requests", "return_paths", "unmarked"]
 

@@ -13,8 +13,8 @@ from ovnloom.core.kube.kinds import Subnet, Vpc, VpcSpec
 from ovnloom.core.kube.names import localnet_port
 from ovnloom.core.kube.resource import Fields, Kind
 from ovnloom.core.ovn.keys import RowKey, Value
-from ovnloom.core.ovn.reserved import reserve_priority
 from ovnloom.core.reading.view import View
+from ovnloom.sdk.internal.ovn.reserved import reserve_priority
 
 __all__ = [
     "ONLY_EXTRA",

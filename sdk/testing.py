@@ -26,8 +26,6 @@ from prometheus_client import CollectorRegistry
 
 from ovnloom.core.base.renamed import older_name, parameters_also_named
 from ovnloom.core.config import ClusterConfig, Config
-from ovnloom.core.desired import pod_network
-from ovnloom.core.desired.host import checked
 from ovnloom.core.desired.publish import Write
 from ovnloom.core.engine.batch import Batch, Repair
 from ovnloom.core.hooks import AgentHooks
@@ -47,6 +45,8 @@ from ovnloom.core.process import admission
 from ovnloom.core.process.plugin_metrics import PluginMetrics
 from ovnloom.core.reading.contexts import Worker, WorkerContext
 from ovnloom.core.reading.view import OwnStructs, View
+from ovnloom.sdk.internal import pod_values
+from ovnloom.sdk.internal.host_values import checked
 from ovnloom.sdk.internal.pod_configs import config_of
 from ovnloom.sdk.internal.program import commands_of
 from ovnloom.sdk.simulation.dry_run import DryRun
@@ -276,7 +276,7 @@ class FakeCluster(DryRun):
         """What the node's side of a plugin wants inside a pod. Raises ``ValueError`` as ``node_state`` does, or if it has no PodConfig."""
         subject, config = self.get(PODS, pod, namespace), self._required_config(pod, namespace)
         arguments = {"pod": subject, "entries": config.spec.entries, "interfaces": interface_addresses(subject, config)}
-        return [*pod_network.checked(self._on_node(plugin, "pod_network", **arguments))]
+        return [*pod_values.checked(self._on_node(plugin, "pod_network", **arguments))]
 
     def report_applied(self, pod: str, namespace: str = "default", error: str = "", refused: Mapping[str, str] | None = None) -> None:
         """Reports as the agent does that a pod is as its PodConfig says, or, with *error*, that it stays as it was.

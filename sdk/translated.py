@@ -18,8 +18,8 @@ from ovnloom.core.config import ClusterConfig
 from ovnloom.core.desired.values import Row, SetElement, Tombstone
 from ovnloom.core.kube.kinds import VPCS
 from ovnloom.core.ovn.keys import RowKey, Value
-from ovnloom.core.ovn.reserved import reserve_priority
 from ovnloom.core.reading.view import View
+from ovnloom.sdk.internal.ovn.reserved import reserve_priority
 
 __all__ = ["ExternalPort", "Guard", "external_ports"]
 

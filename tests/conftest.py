@@ -13,7 +13,7 @@ import yaml
 from hypothesis import HealthCheck, settings
 from hypothesis.configuration import set_hypothesis_home_dir
 
-from ovnloom.core.ovn import reserved
+from ovnloom.sdk.internal.ovn import reserved
 from tests.thorough import FULL
 
 if "OVNLOOM_CACHE" in os.environ:  # what Hypothesis finds out about Unicode and the product's constants takes each process seconds

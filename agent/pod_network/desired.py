@@ -8,12 +8,12 @@ from dataclasses import dataclass
 import structlog
 
 from ovnloom.core.base.errors import Invalid, Retry
-from ovnloom.core.desired.pod_network import Answer, checked_answer
 from ovnloom.core.kube.attachments import interface_addresses, interfaces_of, selected_networks
 from ovnloom.core.kube.kinds import Pod
 from ovnloom.core.kube.pod_config import PodConfig, digests
 from ovnloom.core.plugin_host.plugins import Plugin, PluginSet
 from ovnloom.core.reading.view import View
+from ovnloom.sdk.internal.pod_values import Answer, checked_answer
 
 log = structlog.get_logger()
 

@@ -15,12 +15,13 @@ from ovnloom.agent.pod_network.nft_script import Table, difference, ruleset
 from ovnloom.agent.pod_network.undo_log import UndoLog
 from ovnloom.agent.veth import PodInterface
 from ovnloom.core.desired.host import Address, Sysctl
-from ovnloom.core.desired.pod_network import Answer, PodNetworkState, PodRoute, PodRoutingRule, RateLimit, Translation
+from ovnloom.core.desired.pod_network import PodNetworkState, PodRoute, PodRoutingRule, RateLimit, Translation
 from ovnloom.sdk.internal.kernel import netns
 from ovnloom.sdk.internal.kernel.nftables import NftError, NftTables
 from ovnloom.sdk.internal.kernel.reconcile import POD_NETWORK_PROTOCOL, Kernel
 from ovnloom.sdk.internal.kernel.rtnetlink import NETFILTER, Netlink
 from ovnloom.sdk.internal.kernel.rules import RoutingRule
+from ovnloom.sdk.internal.pod_values import Answer
 
 T = TypeVar("T")
 

@@ -14,7 +14,7 @@ from ovnloom.core.kube.kinds import NodeAddress
 from ovnloom.core.kube.leader import Lease
 from ovnloom.core.kube.names import CHASSIS
 from ovnloom.core.kube.resource import Metadata
-from ovnloom.core.ovn.southbound import Chassis, Southbound
+from ovnloom.sdk.internal.ovn.southbound import Chassis, Southbound
 
 AGENT, SWITCH, CONTROLLER, DATABASES = "kube-ovn-cni", "ovs", "kube-ovn-controller", "ovn-central"  # labels `app` of our pods
 LONGEST_TEXT = 4096  # bytes

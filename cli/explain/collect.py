@@ -19,7 +19,7 @@ from ovnloom.core.kube.leader import LEASES, Lease
 from ovnloom.core.kube.names import CONTROLLER
 from ovnloom.core.kube.resource import Key, Kind
 from ovnloom.core.ovn.remote import Tls
-from ovnloom.core.ovn.southbound import Southbound, northbound_generation, southbound
+from ovnloom.sdk.internal.ovn.southbound import Southbound, northbound_generation, southbound
 
 
 class _List(msgspec.Struct):

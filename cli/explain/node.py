@@ -9,7 +9,7 @@ from ovnloom.cli.explain.cluster_state import AGENT, SWITCH, ClusterState, LiveO
 from ovnloom.cli.explain.stages import Stage, State, in_order
 from ovnloom.core.kube.kinds import readable
 from ovnloom.core.kube.names import ALLOCATED, CHASSIS, IP_ADDRESS
-from ovnloom.core.ovn.southbound import Chassis
+from ovnloom.sdk.internal.ovn.southbound import Chassis
 
 # the kubelet's words for a runtime that has no CNI configuration or whose plugin says that it cannot serve
 _NO_NETWORK = ("networkpluginnotready", "cni plugin not initialized", "cni config uninitialized", "no networks found")

@@ -12,6 +12,7 @@ from ovnloom.core.base import net
 from ovnloom.core.base.net import Address, Network
 from ovnloom.core.desired import host
 from ovnloom.core.desired.host import MAIN_TABLE, HostState, NftRule, NftSet, OvsPort, Route, Rule
+from ovnloom.sdk.internal import host_values
 from ovnloom.sdk.internal.match import Unreadable
 
 NIC = "NIC"  # stands for the device with the node's own address and its default route, which no plugin makes
@@ -48,7 +49,7 @@ class Host:
                 case Rule(priority, source, table):
                     self._rules.append((priority, read_block(source), table))
                 case NftSet(name):
-                    self._sets[name] = list({*self._sets.get(name, ()), *host.blocks(value)})
+                    self._sets[name] = list({*self._sets.get(name, ()), *host_values.blocks(value)})
                 case NftRule(chain, priority, text):
                     chains[chain].add((priority, text))
         self._rules.sort(key=lambda rule: rule[0])

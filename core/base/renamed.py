@@ -6,7 +6,7 @@ import inspect
 import sys
 import warnings
 from collections.abc import Callable
-from functools import cache, wraps
+from functools import cache, partial, wraps
 from importlib import import_module
 from operator import attrgetter
 from typing import Any, TypeVar, cast
@@ -31,6 +31,11 @@ def keep_older_names(module: str, **names: str) -> None:
         return getattr(import_module(home or module), today)
 
     vars(sys.modules[module])["__getattr__"] = lookup
+
+
+def moved(module: str, names: str) -> dict[str, str]:
+    """For ``keep_older_names``: *names* are in *module* today."""
+    return {name: f"ovnloom.{module}.{name}" for name in names.split()}
 
 
 def older_name(name: str, today: F) -> F:
@@ -102,10 +107,15 @@ def parameters_also_named(**names: str) -> Callable[[F], F]:
     return decorate
 
 
+def _read(old: str, new: str, value: object) -> Any:
+    deprecated(f"{type(value).__name__}.{old}", new)
+    return attrgetter(new)(value)
+
+
 def _readable(today: type, fields: dict[str, str]) -> None:
     for old, new in fields.items():
         if not hasattr(today, old):
-            setattr(today, old, property(attrgetter(new)))
+            setattr(today, old, property(partial(_read, old, new)))
 
 
 def renamed(today: type, **fields: str) -> Any:

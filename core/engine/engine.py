@@ -27,8 +27,7 @@ from ovnloom.core.kube.kinds import NAMESPACES
 from ovnloom.core.kube.resource import Key, Kind, Object
 from ovnloom.core.ovn.committer import UnitResult
 from ovnloom.core.ovn.keys import DiffTarget, RowKey
-from ovnloom.core.ovn.schema import BFD_TABLE
-from ovnloom.core.reading.readers import ROW_UUID, changed_reads
+from ovnloom.core.reading.readers import OBSERVED, ROW_UUID, changed_reads
 
 if TYPE_CHECKING:
     from ovnloom.core.ipam.allocator import Ipam
@@ -97,11 +96,9 @@ class Engine:
         """A row of the northbound database was changed, but not by us. It is compared if we contribute to it."""
         self.pending_rows.row_changed(row)
         self.marks.mark_statuses((ROW_UUID, *row))
+        self.marks.mark_readers((OBSERVED, *row))
         if row.table == ROUTER_PORT_TABLE:
             self.rendering.addresses.router_port_changed(row)
-            self.rendering.marks.mark_readers(("host", row.key))
-        if row.table == BFD_TABLE:
-            self.rendering.marks.mark_readers(("bfd", row.key))
         if row.table == PORT_TABLE and not self.rendering.addresses.has_row(row):
             self.address_claims.release_ports_without_object([row.key])
 

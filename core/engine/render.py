@@ -7,6 +7,7 @@ from functools import partial
 from typing import TYPE_CHECKING
 
 import structlog
+from msgspec.structs import replace
 
 from ovnloom.core.base.errors import Invalid, Level, Problem, Retry
 from ovnloom.core.base.limits import MAX_CHANGES_PER_STEP
@@ -28,7 +29,7 @@ from ovnloom.core.ipam.refusals import NO_ADDRESS
 from ovnloom.core.kube.attachments import message_in_network
 from ovnloom.core.kube.cluster import CLUSTER_KEY, cluster
 from ovnloom.core.kube.kinds import PODS, SUBNETS, VPCS
-from ovnloom.core.kube.names import DEFAULT_PROVIDER, NO_ATTACHMENT
+from ovnloom.core.kube.names import APPLIED_SPEC, DEFAULT_PROVIDER, NO_ATTACHMENT
 from ovnloom.core.kube.resource import Key, Kind, Object
 from ovnloom.core.kube.status import was_good
 from ovnloom.core.plugin_host.plugins import Plugin
@@ -220,11 +221,20 @@ class Rendering:
             return cluster()
         return self.caches[key.resource].by_key(key) if key.resource in self.caches else None
 
+    def with_valid_spec(self, key: Key) -> Object | None:
+        """The object, with its last valid spec even if ``kubectl replace`` has just dropped that annotation."""
+        obj = self.object(key)
+        if obj is None or key.resource == PODS.resource or APPLIED_SPEC in obj.metadata.annotations or key not in self._store.fields:
+            return obj
+        if not (spec := self._store.fields_of(key).annotations.get(APPLIED_SPEC)):
+            return obj
+        return replace(obj, metadata=replace(obj.metadata, annotations={**obj.metadata.annotations, APPLIED_SPEC: spec}))
+
     # one object
 
     def render(self, key: Key) -> None:
         """Validates the object, gives it its addresses, and asks plugins what they want to exist because of it."""
-        obj = self.object(key)
+        obj = self.with_valid_spec(key)
         if obj is None:
             self.withdraw(key)
             return

@@ -31,7 +31,7 @@ class Statuses:
         writes, self._rendering.hook_calls.now = [], now
         due, self._publisher.statuses_due = self._publisher.statuses_due, {}
         for key in due:
-            obj = self._rendering.object(key)
+            obj = self._rendering.with_valid_spec(key)
             if obj is None:
                 continue
             wanted: dict[str, object] = {}

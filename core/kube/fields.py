@@ -116,5 +116,5 @@ def declaration(type_: Any) -> tuple[Field, Any]:
 
 
 keep_older_names(
-    __name__, field_errors="ovnloom.core.kube.validation.field_errors", declared_limits="ovnloom.core.kube.validation.declared_limits"
+    __name__, field_errors="ovnloom.sdk.internal.validation.field_errors", declared_limits="ovnloom.sdk.internal.validation.declared_limits"
 )

@@ -37,6 +37,7 @@ EXCLUDE_IPS = ANNOTATION + "exclude_ips"
 IP_POOL = ANNOTATION + "ip_pool"
 IP_FAMILY = ANNOTATION + "ip_family"
 CHASSIS = ANNOTATION + "chassis"
+APPLIED_SPEC = "ovnloom.io/applied-rule"  # the last valid ``spec`` of a rule or gateway
 CONFIGURED_BY = "ovnloom.io/configured-by"  # on Pods: the plugin that writes their PodConfig; they do not start without it
 PORT_NAME = ANNOTATION + "port_name"
 OWN_ADDRESSES_ONLY = ANNOTATION + "port_security"  # "true": the pod sends with no others

@@ -112,4 +112,4 @@ class Crd:
     scalable: bool = False
 
 
-keep_older_names(__name__, crd="ovnloom.core.kube.crd_manifest.crd", LONGEST_WORD="ovnloom.core.kube.crd_manifest.LONGEST_WORD")
+keep_older_names(__name__, crd="ovnloom.cli.crd_manifest.crd", LONGEST_WORD="ovnloom.cli.crd_manifest.LONGEST_WORD")

@@ -15,10 +15,10 @@ T = TypeVar("T", bound=Object)
 # What can be read: an object, an index value, a whole kind, whether a kind has objects (``exists``), a port's ``lease``, the ``holder`` of
 # an address, which ``leases`` a pod has, whether addresses of a Subnet or pool are ``in use``, which ``addresses`` a Subnet gives, whether
 # it has more that are ``free``, the ``numbers`` of a named port, whose a port ``group`` is, which ``parts`` it has, whether there are
-# ``overlapping vpcs``, whether that of a Subnet is an ``overlapping vpc``, which ``entries`` others give a map column of a row, on
-# which node a router port has its ``host``, which ``rows`` an object has, the ``uuid`` of a row, the status of a ``bfd`` session.
+# ``overlapping vpcs``, whether that of a Subnet is an ``overlapping vpc``, which ``entries`` others give a map column of a row,
+# which ``rows`` an object has, the ``uuid`` of a row, and its ``observed`` columns.
 ReadKey: TypeAlias = tuple[str, ...]
-ROWS, ROW_UUID = "rows", "uuid"
+ROWS, ROW_UUID, OBSERVED = "rows", "uuid", "observed"
 
 
 class _SameReads:

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Collection, Container, Iterable, Iterator, Mapping, Sequence
-from typing import TYPE_CHECKING, Any, TypeVar, cast
+from typing import TYPE_CHECKING, Any, TypeVar
 
 from ovnloom.core.base.limits import MAX_MESSAGES
 from ovnloom.core.base.renamed import older_name, parameters_also_named
@@ -13,9 +13,10 @@ from ovnloom.core.kube.kinds import SUBNETS
 from ovnloom.core.kube.merged_kinds import as_struct
 from ovnloom.core.kube.resource import Key, Kind, Object
 from ovnloom.core.ovn.keys import RowKey
+from ovnloom.core.ovn.schema import TABLES
 from ovnloom.core.reading.addresses import AddressReads
 from ovnloom.core.reading.pod_sets import PodSets
-from ovnloom.core.reading.readers import ROW_UUID, ROWS, ReadKey
+from ovnloom.core.reading.readers import OBSERVED, ROW_UUID, ROWS, ReadKey
 
 if TYPE_CHECKING:
     from ovnloom.core.base.net import Network
@@ -151,23 +152,24 @@ class View(PodSets, AddressReads):
         self.reads[ROWS, *key] = None
         return self._applied_rows(key, table) if self._applied_rows else ()
 
-    def hosting_chassis(self, router_port: str) -> str:
-        """The chassis on which OVN has the distributed gateway port *router_port* now; empty: on none, or it is no such port. The hook is
-        called again when the port moves: OVN fails over by itself.
+    def observed(self, row: RowKey, column: str) -> Any:
+        """A *column* that OVN writes, such as ``status`` of a ``BFD`` row or a router port; ``None`` if there is no such *row*. The hook is
+        called again when OVN changes the row.
         """
-        self.reads["host", router_port] = None
-        uuid = self._replica.by_key(row := RowKey(ROUTER_PORT_TABLE, router_port)) if self._replica else None
-        port = self._replica.get(row.table, uuid) if self._replica and uuid else None
-        return str(port["status"].get("hosting-chassis", "")) if port else ""
+        if column not in TABLES[row.table].observed:
+            raise ValueError(f"the column {column} of {row.table} is not observed")
+        self.reads[OBSERVED, *row] = None
+        uuid = self._replica.by_key(row) if self._replica else None
+        held = self._replica.get(row.table, uuid) if self._replica and uuid else None
+        return held.get(column, None) if held else None
+
+    def hosting_chassis(self, router_port: str) -> str:
+        """The ``observed`` chassis of a distributed gateway port; empty if it is on none."""
+        return str((self.observed(RowKey(ROUTER_PORT_TABLE, router_port), "status") or {}).get("hosting-chassis", ""))
 
     def bfd_status(self, session: RowKey) -> str:
-        """``status`` of the ``BFD`` row *session*: ``up``, ``down``, ``init`` or ``admin_down``; empty before OVN has written one. The hook
-        is called again when it changes.
-        """
-        self.reads["bfd", session.key] = None
-        uuid = self._replica.by_key(session) if self._replica else None
-        row = self._replica.get(session.table, uuid) if self._replica and uuid else None
-        return "".join(cast("Iterable[str]", row.get("status", ""))) if row else ""
+        """The ``observed`` status of a ``BFD`` row: ``up``, ``down``, ``init`` or ``admin_down``; empty before OVN has written one."""
+        return "".join(self.observed(session, "status") or ())
 
     faults, faults_of = older_name("faults", errors_of), older_name("faults_of", errors_of)
 

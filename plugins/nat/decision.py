@@ -7,6 +7,7 @@ effect wins, otherwise the older one.
 from __future__ import annotations
 
 from collections.abc import Iterator
+from functools import partial
 from typing import NamedTuple
 
 from ovnloom.plugins.nat.rules import RULES, OvnSnatRule, R, RouterLBRule, Rule, kind_and_name, kind_of, last_applied
@@ -18,7 +19,8 @@ from ovnloom.plugins.nat.targets import (
     external_address_of,
     target_of,
 )
-from ovnloom.sdk import ClusterConfig, Invalid, Key, Kind, Level, View, field_errors, key_of, net, older_first
+from ovnloom.sdk import ClusterConfig, Invalid, Kind, Level, View, field_errors, key_of, net
+from ovnloom.sdk.rules import Conflict, claim_holder, or_last_valid
 
 MAX_CLAIM_CHAIN = 3  # of a chain of rules, each waiting for a claim that the next one gives up
 
@@ -43,30 +45,18 @@ class Decision(NamedTuple):
     error: Invalid | None = None
 
 
-class Conflict(Invalid):
-    """Another rule, *winner*, already has the address, port or source that this one wants."""
-
-    def __init__(self, message: str, winner: Rule) -> None:
-        super().__init__(message, reason="Conflict")
-        self.winner: Key = key_of(kind_of(winner), winner)
-
-
 def decide(rule: R, view: View, cluster: ClusterConfig) -> Decision:
     """Evaluates the ``spec`` of *rule*, or its last valid one if that fails."""
     if is_switched_off(rule):
         return Decision(
             None, Invalid("spec.ovnEip: is empty, so the rule is switched off; name an OvnEip", reason="NoOvnEip", level=Level.WAITING)
         )
-    try:
-        return Decision(_translate_and_check(rule, view, cluster))
-    except Invalid as refusal:
+
+    def last_valid() -> Translation | None:
         previous = last_applied(rule)
-        if previous is None or previous.spec == rule.spec:  # type: ignore[attr-defined]  # subclasses have it
-            return Decision(None, refusal)
-        try:
-            return Decision(_translate_and_check(previous, view, cluster), refusal)
-        except Invalid:
-            return Decision(None, refusal)
+        return _translate_and_check(previous, view, cluster) if previous and previous != rule else None
+
+    return Decision(*or_last_valid(partial(_translate_and_check, rule, view, cluster), last_valid))
 
 
 def is_switched_off(rule: Rule) -> bool:
@@ -78,13 +68,16 @@ def _translate_and_check(rule: Rule, view: View, cluster: ClusterConfig, depth: 
     """As ``_translate``, but also raises ``Conflict``."""
     translation = _translate(rule, view, cluster)
     _check_vpc(translation, view, cluster)
-    for claim, other in _competing_rules(translation, view):
-        if (
-            _holds_claim(other, claim, view, cluster, depth)
-            and _has_precedence(other, rule, claim)
-            and _conflicts_with(translation, other, view, cluster)
-        ):
-            raise Conflict(f"{claim} is taken by {kind_and_name(other)}; choose another, or delete that rule", other)
+
+    def insists(claim: str, other: Rule) -> bool:
+        return _holds_claim(other, claim, view, cluster, depth) and _conflicts_with(translation, other, view, cluster)
+
+    for claim in dict.fromkeys([*rule.claims, *_equivalent_claims(translation, view)]):
+        rivals = (other for kind in RULES for other in view.select(kind, "claim", claim))
+        if other := claim_holder(rule, rivals, holds=partial(_held, claim=claim), insists=partial(insists, claim)):
+            raise Conflict(
+                f"{claim} is taken by {kind_and_name(other)}; choose another, or delete that rule", key_of(kind_of(other), other)
+            )
     return translation
 
 
@@ -110,17 +103,6 @@ def _translate(rule: Rule, view: View, cluster: ClusterConfig) -> Translation:
     return Translation(rule, external, target, pairs)
 
 
-def _competing_rules(translation: Translation, view: View) -> Iterator[tuple[str, Rule]]:
-    """Each claim that another rule makes too, with that rule."""
-    rule = translation.rule
-    identity = kind_of(rule), rule.metadata.name
-    for claim in dict.fromkeys([*rule.claims, *_equivalent_claims(translation, view)]):
-        for kind in RULES:
-            for other in view.select(kind, "claim", claim):
-                if (kind, other.metadata.name) != identity:
-                    yield claim, other
-
-
 def _equivalent_claims(translation: Translation, view: View) -> Iterator[str]:
     """The other ways in which an OvnSnatRule can name the same sources: by block, by Subnet or by IP object."""
     if not isinstance(translation.rule, OvnSnatRule):
@@ -136,8 +118,7 @@ def _equivalent_claims(translation: Translation, view: View) -> Iterator[str]:
 
 def _holds_claim(other: Rule, claim: str, view: View, cluster: ClusterConfig, depth: int) -> bool:
     """Whether *other* holds *claim*, or is valid and would get it."""
-    previous = last_applied(other)
-    held_before = previous is not None and claim in previous.claims
+    held_before = _held(other, claim)
     try:
         if claim in other.claims:
             return held_before or bool(_translate(other, view, cluster))
@@ -149,14 +130,8 @@ def _holds_claim(other: Rule, claim: str, view: View, cluster: ClusterConfig, de
     return held_before
 
 
-def _has_precedence(other: Rule, rule: Rule, claim: str) -> bool:
-    """Whether *other* wins *claim* against *rule*."""
-
-    def rank(candidate: Rule) -> tuple[bool, tuple[str, str, str]]:
-        previous = last_applied(candidate)
-        return previous is None or claim not in previous.claims, older_first(candidate)
-
-    return rank(other) < rank(rule)
+def _held(rule: Rule, claim: str) -> bool:
+    return (previous := last_applied(rule)) is not None and claim in previous.claims
 
 
 def _conflicts_with(translation: Translation, other: Rule, view: View, cluster: ClusterConfig) -> bool:
@@ -191,7 +166,7 @@ def _check_vpc(translation: Translation, view: View, cluster: ClusterConfig) -> 
             continue
         if other_translation.vpc == eip.status.vpc:
             conflict = f"OvnEip {eip.metadata.name} is for Vpc {other_translation.vpc}, because of {kind_and_name(other)}"
-            raise Conflict(f"spec.ovnEip: {conflict}; name another one for Vpc {translation.vpc}", other)
+            raise Conflict(f"spec.ovnEip: {conflict}; name another one for Vpc {translation.vpc}", key_of(kind_of(other), other))
 
 
 def with_same_target(translation: Translation, kind: Kind[Rule], view: View, cluster: ClusterConfig) -> Iterator[Translation]:

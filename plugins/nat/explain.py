@@ -24,7 +24,7 @@ def of_pod(pod: Pod, view: View, cluster: ClusterConfig) -> Iterator[str]:
             if translation and translation.vpc == vpc and _applies_to(translation, pod, lease):
                 yield _describe(translation)
                 yield from (f"{kind_and_name(rule)}: {limit}" for limit in limits_of(translation, view, cluster))
-            if error and getattr(rule.spec, "ip_name", "") == lease.port:  # type: ignore[attr-defined]  # subclasses have it
+            if error and getattr(rule.spec, "ip_name", "") == lease.port:
                 yield f"{kind_and_name(rule)} names it, but is not applied: {error}"
 
 

@@ -6,7 +6,7 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import replace
 
 from ovnloom.plugins.nat import eips, explain, leaks, load_balancer, node_gateways, pods, policies, rows, statuses
-from ovnloom.plugins.nat.decision import Conflict, Translation, decide, is_switched_off, rules_of
+from ovnloom.plugins.nat.decision import Translation, decide, is_switched_off, rules_of
 from ovnloom.plugins.nat.limits import forwarded_ports, overriding_fips
 from ovnloom.plugins.nat.model import OVN_EIPS, OvnEip
 from ovnloom.plugins.nat.placement import BALANCED_SERVICES, GATEWAY_CONFIG, placement_of
@@ -18,7 +18,6 @@ from ovnloom.plugins.nat.rules import (
     OvnFip,
     OvnSnatRule,
     Rule,
-    kind_and_name,
     kind_of,
     last_applied,
 )
@@ -52,6 +51,7 @@ from ovnloom.sdk import (
 from ovnloom.sdk.forwarded import NODES_BY_DATAPATH, PEERED_VPCS, SUBNETS_BY_BALANCING, notes
 from ovnloom.sdk.names import ANNOTATION
 from ovnloom.sdk.routes import ROUTED_VPCS
+from ovnloom.sdk.rules import report
 from ovnloom.sdk.uplinks import VLANS
 
 EIP_V4_IP = ANNOTATION + "eip_v4_ip"  # a label of Kube-OVN, by which scripts select OvnEips and rules
@@ -161,13 +161,11 @@ class NatPlugin(Plugin):
         view.get_referenced(OVN_EIPS, rule.eip, rule)  # waits if the cache of OvnEips is older than the rule
         translation, error = decide(rule, view, self.cluster)
         if error and not pods.awaits_eip(rule, view, self.cluster):
-            view.warn(Problem.of(error, kind_of(rule).invalid_reason))
-        if isinstance(error, Conflict):
-            view.warn(f"{kind_and_name(rule)} conflicts with this rule: {error}", error.reason, about=error.winner)
+            report(view, kind_of(rule), rule, error)
         key = key_of(kind_of(rule), rule)
         last_valid = rule if (translation and not error) or is_switched_off(rule) else last_applied(rule)
         if last_valid:
-            yield keep_valid_spec(key, last_valid.spec)  # type: ignore[attr-defined]  # subclasses have it
+            yield keep_valid_spec(key, last_valid.spec)
         yield Labels(key, {EIP_V4_IP: (translation.external.lease.v4 or None) if translation else None})
         if translation:
             yield from self._translating(translation, view)

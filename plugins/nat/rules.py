@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Collection, Iterable
 from contextlib import suppress
-from typing import Annotated, Final, TypeVar
+from typing import Annotated, Any, Final, TypeVar
 
 import msgspec
 from msgspec.structs import replace
@@ -136,12 +136,13 @@ class RouterLBRuleStatus(Fields):
 class Rule(Object):
     """What the rules have in common. Each has a ``spec`` with ``ovn_eip``."""
 
+    spec: Any = None
     status: msgspec.Raw = msgspec.Raw(b"{}")
 
     @property
     def eip(self) -> str:
         """The name of its OvnEip."""
-        return str(self.spec.ovn_eip)  # type: ignore[attr-defined]  # subclasses have it
+        return str(self.spec.ovn_eip)
 
     @property
     def claims(self) -> Collection[str]:
@@ -252,7 +253,7 @@ R = TypeVar("R", bound=Rule)
 
 def last_applied(rule: R) -> R | None:
     """*rule* with its last valid ``spec``; ``None`` if it has never been valid."""
-    spec = last_valid_spec(rule, type(rule.spec))  # type: ignore[attr-defined]  # subclasses have it
+    spec = last_valid_spec(rule, type(rule.spec))
     return replace(rule, spec=spec) if spec else None
 
 

@@ -16,15 +16,8 @@ from ovnloom.plugins.natgateway.rules import (
     kind_of,
     requested,
 )
-from ovnloom.sdk import Invalid, Level, NotYet, View, field_errors, key_of, older_first, shown
-
-
-class Conflict(Invalid):
-    """*holder* has what the rule asks for."""
-
-    def __init__(self, message: str, holder: Rule) -> None:
-        super().__init__(NotYet(message), reason="Conflict")
-        self.holder = key_of(kind_of(holder), holder)
+from ovnloom.sdk import Invalid, Level, NotYet, View, field_errors, key_of, shown
+from ovnloom.sdk.rules import Conflict, claim_holder, or_last_valid
 
 
 class Decision(NamedTuple):
@@ -37,12 +30,7 @@ class Decision(NamedTuple):
 def decide(rule: Rule, view: View) -> Decision:
     if rule.metadata.deletion_timestamp:
         return Decision(None, Invalid("it is being deleted", reason="Deleting", level=Level.WAITING))
-    try:
-        wanted = _wanted(rule, view)
-        _check_claims(rule, wanted, view)
-    except Invalid as error:
-        return Decision(_previous(rule, view), error)
-    return Decision(wanted)
+    return Decision(*or_last_valid(lambda: _claimed(rule, _wanted(rule, view), view), lambda: _previous(rule, view)))
 
 
 def _wanted(rule: Rule, view: View) -> NatMapping:
@@ -74,30 +62,30 @@ def _with_eip(rule: Rule, mapping: NatMapping, view: View) -> NatMapping:
 
 
 def _previous(rule: Rule, view: View) -> NatMapping | None:
-    """What was in effect, unless its EIP is gone or another rule has taken its place."""
+    """What was in effect. Raises ``Invalid`` if its EIP is gone or another rule has taken its place."""
     if (previous := in_effect(rule)) is None:
         return None
-    try:
-        previous = _with_eip(rule, previous, view)
-        _check_claims(rule, previous, view, leaving=not _wants_to_keep(rule, claims(rule, previous), view))
-    except Invalid:
-        return None
-    return previous
+    previous = _with_eip(rule, previous, view)
+    return _claimed(rule, previous, view, leaving=not _wants_to_keep(rule, claims(rule, previous), view))
 
 
-def _check_claims(rule: Rule, mapping: NatMapping, view: View, *, leaving: bool = False) -> None:
-    """Raises ``Conflict`` if another rule is in effect with a claim of *mapping*. Of two that both are, the older one stays.
-
-    A rule that asks for something else gives way, so that two rules can swap their ports. *leaving*: *rule* is such a one.
-    """
-    previous = in_effect(rule)
+def _claimed(rule: Rule, mapping: NatMapping, view: View, *, leaving: bool = False) -> NatMapping:
+    """Raises ``Conflict`` if another rule is in effect with a claim of *mapping*. *leaving*: *rule* asks for something else by now."""
+    previous, kind = in_effect(rule), kind_of(rule)
     held = claims(rule, previous) if previous and previous.shared == mapping.shared and not leaving else []
+
+    def holder(claim: str) -> Rule | None:
+        return claim_holder(
+            rule,
+            view.select(kind, "exclusive claim" if mapping.shared else "claim", claim),
+            holds=lambda one: one is not rule or claim in held,
+            insists=lambda one: not one.metadata.deletion_timestamp and _wants_to_keep(one, [claim], view),
+        )
+
     for claim in claims(rule, mapping):
-        for other in view.select(kind_of(rule), "exclusive claim" if mapping.shared else "claim", claim):
-            if other.metadata.name == rule.metadata.name or (claim in held and older_first(rule) < older_first(other)):
-                continue
-            if not other.metadata.deletion_timestamp and _wants_to_keep(other, [claim], view):
-                raise Conflict(_conflict_message(other, claim), other)
+        if other := holder(claim):
+            raise Conflict(NotYet(_conflict_message(other, claim)), key_of(kind, other))
+    return mapping
 
 
 def _wants_to_keep(rule: Rule, held: list[str], view: View) -> bool:

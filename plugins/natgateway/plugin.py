@@ -6,7 +6,7 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import replace
 
 from ovnloom.plugins.natgateway import config, eips, explain, gateways, pod_configs, qos, replicas, replies, rows, statuses, workload
-from ovnloom.plugins.natgateway.decision import Conflict, decide
+from ovnloom.plugins.natgateway.decision import decide
 from ovnloom.plugins.natgateway.model import (
     ACTIVE_POD,
     BGP,
@@ -20,7 +20,7 @@ from ovnloom.plugins.natgateway.model import (
     VpcNatGateway,
     block_of,
 )
-from ovnloom.plugins.natgateway.rules import RULES, IptablesSnatRule, NatMapping, Rule, kind_and_name, kind_of
+from ovnloom.plugins.natgateway.rules import RULES, IptablesSnatRule, NatMapping, Rule, kind_of
 from ovnloom.plugins.natgateway.settings import NatGatewayConfig
 from ovnloom.sdk import (
     CONDITIONED_NODES,
@@ -56,6 +56,7 @@ from ovnloom.sdk import (
 )
 from ovnloom.sdk.names import ANNOTATION, APPLIED_SPEC, LONGEST_LABEL, NO_ATTACHMENT, truncate_with_hash
 from ovnloom.sdk.routes import ROUTED_VPCS
+from ovnloom.sdk.rules import report
 from ovnloom.sdk.uplinks import VLANS
 from ovnloom.sdk.workloads import DEPLOYMENTS
 
@@ -180,7 +181,7 @@ class NatGatewayPlugin(Plugin):
             view.warn(gateways.DISABLED, "Disabled")
         if gateway is None:
             if errors and APPLIED_SPEC not in obj.metadata.annotations and obj.status.workload.name:
-                raise Invalid("; ".join(errors))  # ``kubectl replace`` has dropped the annotation: core keeps the Pods, and restores it
+                raise Invalid("; ".join(errors))  # the annotation was lost while no controller ran: core keeps the Pods
             return
         spec, pods = gateway.spec, replicas.replicas_of(gateway, view)
         for message in gateways.warnings(spec):
@@ -237,9 +238,7 @@ class NatGatewayPlugin(Plugin):
         view.get_referenced(EIPS, rule.spec.eip, rule)  # waits if the cache of EIPs is older than the rule
         mapping, error = decide(rule, view)
         if error:
-            view.warn(Problem.of(error, kind.invalid_reason))
-        if isinstance(error, Conflict):
-            view.warn(f"{kind_and_name(rule)} conflicts with this rule: {error}", error.reason, about=error.holder)
+            report(view, kind, rule, error)
         if mapping:
             for message in self._without_route(rule, mapping, view):
                 view.warn(message, "NoRoute")

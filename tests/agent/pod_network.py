@@ -17,8 +17,9 @@ from functools import cache
 from pathlib import Path
 
 from ovnloom.agent.pod_network.namespace import Outcome, PodNamespace
-from ovnloom.core.desired.pod_network import ForEntry, PodNetworkState, checked_answer
+from ovnloom.core.desired.pod_network import ForEntry, PodNetworkState
 from ovnloom.sdk.internal.kernel import netns
+from ovnloom.sdk.internal.pod_values import checked_answer
 
 _keeping = ExitStack()  # namespaces stay open, so that no other gets their number
 atexit.register(_keeping.close)

@@ -9,12 +9,12 @@ from pathlib import Path
 import pytest
 
 from ovnloom.core.config import ClusterConfig, Config
-from ovnloom.core.desired.host import checked
 from ovnloom.core.hooks import AgentHooks
 from ovnloom.core.plugin_host import packages
 from ovnloom.core.plugin_host.loading import load
 from ovnloom.core.plugin_host.plugins import AGENT, NoSettings, PluginSet
 from ovnloom.sdk import Plugin, Pod, hookimpl
+from ovnloom.sdk.internal.host_values import checked
 from ovnloom.sdk.node import HostState, Link, NftRule, NftSet, OvsExternalId, OvsPort, Route, Sysctl
 from tests.agent.conftest import Bed, running
 from tests.agent.node import Node, sh

@@ -17,8 +17,8 @@ from ovnloom.agent import veth
 from ovnloom.agent.pod_network import nft_script
 from ovnloom.agent.pod_network.nft_script import Table
 from ovnloom.agent.veth import PodInterface
-from ovnloom.core.desired.pod_network import checked
 from ovnloom.sdk.internal.kernel import netns
+from ovnloom.sdk.internal.pod_values import checked
 from ovnloom.sdk.node import (
     Address,
     ForEntry,

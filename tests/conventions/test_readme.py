@@ -9,8 +9,8 @@ import pytest
 
 from ovnloom.cli.main import app as ovnloom
 from ovnloom.cli.plugin_commands import of_plugin
-from ovnloom.core.ovn import reserved
 from ovnloom.sandbox.cli import app as loom
+from ovnloom.sdk.internal.ovn import reserved
 from tests.conventions import repository
 
 README = repository.text("README.md")

@@ -3,9 +3,9 @@
 from __future__ import annotations
 
 from ovnloom.core.base.limits import LIMITS, Limit
-from ovnloom.core.kube.validation import declared_limits
 from ovnloom.core.plugin_host.plugins import PluginSet
 from ovnloom.plugins.speaker import plugin as _  # noqa: F401  # registers a limit, and is not enabled by default
+from ovnloom.sdk.internal.validation import declared_limits
 
 
 def all_limits(plugins: PluginSet) -> set[Limit]:

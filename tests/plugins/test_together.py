@@ -14,7 +14,7 @@ from ovnloom.plugins.natgateway.model import GATEWAYS
 from ovnloom.plugins.natgateway.rules import SNAT_RULES
 from ovnloom.plugins.service.model import SWITCH_LB_RULES
 from ovnloom.sdk import IPS
-from ovnloom.sdk.names import IP_ADDRESS, LOGICAL_SWITCH, POD_MTU, ROUTES, USERSPACE_DATAPATH
+from ovnloom.sdk.names import APPLIED_SPEC, IP_ADDRESS, LOGICAL_SWITCH, POD_MTU, ROUTES, USERSPACE_DATAPATH
 from ovnloom.sdk.node import NextHop, PodRoute
 from ovnloom.sdk.routes import ONLY_EXTRA
 from ovnloom.sdk.testing import FakeCluster, node, pod
@@ -202,3 +202,11 @@ def test_a_marked_reply_reaches_the_node_without_its_mark(cluster: FakeCluster) 
     cluster.apply(manifest("Vpc", "ovn-cluster", policyRoutes=[reroute]))
     on_join = [row for key, row in cluster.rows("QoS").items() if key.startswith("join|") and row["direction"] == "from-lport"]
     assert [(row["match"], row["action"]) for row in on_join] == [("pkt.mark == 32", {"mark": 0})]
+
+
+def test_the_last_valid_spec_survives_kubectl_replace(cluster: FakeCluster) -> None:
+    cluster.apply(fip())
+    before, invalid = cluster.rows("NAT"), fip(ovnEip="nowhere")
+    invalid["metadata"]["annotations"] = {APPLIED_SPEC: None}
+    cluster.apply(invalid)
+    assert before and cluster.rows("NAT") == before == cluster.restarted().rows("NAT")

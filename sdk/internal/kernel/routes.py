@@ -8,7 +8,7 @@ from collections.abc import Iterator
 from typing import NamedTuple
 
 from ovnloom.core.desired.host import Route
-from ovnloom.core.desired.pod_network import LOCAL_TABLE, NextHop, PodRoute, block
+from ovnloom.core.desired.pod_network import LOCAL_TABLE, NextHop, PodRoute
 from ovnloom.sdk.internal.kernel.rtnetlink import (
     GET_ROUTE,
     Message,
@@ -19,6 +19,7 @@ from ovnloom.sdk.internal.kernel.rtnetlink import (
     u32,
 )
 from ovnloom.sdk.internal.kernel.values import DEFAULT, Links, address_bytes, address_text, family_of, prefix_length, version
+from ovnloom.sdk.internal.pod_values import block
 
 _HEADER = struct.Struct("=8BI")  # struct rtmsg: family, lengths of destination and source, tos, table, protocol, scope, type, flags
 _HOP = struct.Struct("=HBBi")  # struct rtnexthop: length, flags, weight - 1, index

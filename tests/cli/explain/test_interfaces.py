@@ -17,7 +17,7 @@ from ovnloom.core.base.errors import ConfigError
 from ovnloom.core.kube.kinds import PODS
 from ovnloom.core.kube.names import NETWORKS
 from ovnloom.core.kube.resource import Key
-from ovnloom.core.ovn.southbound import Binding
+from ovnloom.sdk.internal.ovn.southbound import Binding
 from ovnloom.sdk.testing import FakeCluster, cluster_with, pod
 from tests.cli.explain.test_pod import CLUSTER, RUNS, SB
 from tests.plugins.acl.words import network_policy, security_group

@@ -17,7 +17,7 @@ from ovnloom.cli.explain.stages import MISSING, Contributed, Stage, State
 from ovnloom.core.desired.values import AddressLease as Address
 from ovnloom.core.kube.leader import Lease, LeaseSpec
 from ovnloom.core.kube.resource import Key
-from ovnloom.core.ovn.southbound import Binding, Chassis, Encap, Southbound
+from ovnloom.sdk.internal.ovn.southbound import Binding, Chassis, Encap, Southbound
 
 NOW = datetime(2026, 1, 1, 12, 0, 0, tzinfo=UTC)
 NOTES = {"allocated": "true", "routed": "true", "ip_address": "10.16.0.9", "logical_switch": "ovn-default"}

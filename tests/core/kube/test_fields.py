@@ -7,9 +7,9 @@ from typing import Annotated, Any
 import msgspec
 import pytest
 
-from ovnloom.core.kube.crd_manifest import crd
-from ovnloom.core.kube.validation import field_errors
+from ovnloom.cli.crd_manifest import crd
 from ovnloom.sdk import Crd, Field, Fields, Kind, Object, Plugin, Status, View, formats, hookimpl
+from ovnloom.sdk.internal.validation import field_errors
 from ovnloom.sdk.testing import FakeCluster
 
 

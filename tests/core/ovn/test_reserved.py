@@ -2,7 +2,7 @@ from __future__ import annotations
 
 import pytest
 
-from ovnloom.core.ovn.reserved import PriorityTaken, reserve_priority, reserved_priorities
+from ovnloom.sdk.internal.ovn.reserved import PriorityTaken, reserve_priority, reserved_priorities
 
 
 def test_a_priority_is_reserved_for_one_purpose() -> None:

@@ -5,11 +5,11 @@ from __future__ import annotations
 import pytest
 
 from ovnloom.agent import nft
-from ovnloom.core.desired.host import merge
 from ovnloom.plugins.gateway import reachable
 from ovnloom.plugins.gateway.agent import GatewayAgent
 from ovnloom.plugins.node.agent import NodeAgent
 from ovnloom.plugins.subnet.agent import SubnetAgent
+from ovnloom.sdk.internal.host_values import merge
 from ovnloom.sdk.internal.kernel import netns, nftables
 from ovnloom.sdk.node import HostState, NftRule, NftSet, Route, Rule
 from ovnloom.sdk.testing import FakeCluster

@@ -8,7 +8,6 @@ import pytest
 
 from ovnloom.core.base.errors import ConfigError
 from ovnloom.core.config import Config
-from ovnloom.core.desired.host import merge
 from ovnloom.core.kube.kinds import Pod
 from ovnloom.core.kube.resource import Metadata
 from ovnloom.core.plugin_host.loading import load
@@ -16,6 +15,7 @@ from ovnloom.core.plugin_host.plugins import AGENT
 from ovnloom.plugins.mirror.plugin import MIRROR, MirrorPlugin
 from ovnloom.plugins.subnet.plugin import SubnetPlugin
 from ovnloom.plugins.vpc.plugin import VpcPlugin
+from ovnloom.sdk.internal.host_values import merge
 from ovnloom.sdk.node import OvsMirror
 from ovnloom.sdk.testing import FakeCluster, pod
 

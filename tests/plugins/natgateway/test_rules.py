@@ -8,7 +8,6 @@ from typing import Any
 import pytest
 
 from ovnloom.core.config import Config
-from ovnloom.core.desired.pod_network import checked_answer
 from ovnloom.core.plugin_host.loading import load
 from ovnloom.core.plugin_host.plugins import CONTROLLER
 from ovnloom.plugins.natgateway.agent import NatGatewayAgent
@@ -18,6 +17,7 @@ from ovnloom.plugins.natgateway.settings import NatGatewayConfig
 from ovnloom.plugins.speaker.plugin import SpeakerPlugin
 from ovnloom.sdk import IPS, POD_CONFIGS, ClusterConfig, Kind
 from ovnloom.sdk.internal import pod_configs
+from ovnloom.sdk.internal.pod_values import checked_answer
 from ovnloom.sdk.node import NftElement, RateLimit
 from ovnloom.sdk.testing import FakeCluster, counts
 from tests.plugins.natgateway.objects import (

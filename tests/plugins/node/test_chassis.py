@@ -6,8 +6,8 @@ import uuid
 
 import pytest
 
-from ovnloom.core.ovn.southbound import Chassis, Encap
 from ovnloom.plugins.node.chassis import NodeChassis, stale_chassis
+from ovnloom.sdk.internal.ovn.southbound import Chassis, Encap
 
 NODES = {"n1": NodeChassis("c1", frozenset({"192.0.2.1"}))}
 OF_N2 = str(uuid.uuid5(uuid.NAMESPACE_URL, "ovnloom/chassis/n2"))

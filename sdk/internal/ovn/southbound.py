@@ -10,8 +10,8 @@ from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
 from itertools import chain
 
-from ovnloom.core.ovn.query import rows, select
 from ovnloom.core.ovn.remote import Tls, transact
+from ovnloom.sdk.internal.ovn.query import rows, select
 
 _SETS = ("encaps", "chassis", "up")
 

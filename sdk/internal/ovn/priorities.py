@@ -1,12 +1,12 @@
-"""``ovnloom.core.ovn.priorities`` of older versions. Today it is ``ovnloom.sdk.reserve_priority``."""
+"""``ovnloom.sdk.internal.ovn.priorities`` of older versions. Today it is ``ovnloom.sdk.reserve_priority``."""
 
 from __future__ import annotations
 
 from dataclasses import dataclass
 
 from ovnloom.core.base.renamed import deprecated
-from ovnloom.core.ovn.reserved import PriorityTaken as BandClash
-from ovnloom.core.ovn.reserved import reserve_priority
+from ovnloom.sdk.internal.ovn.reserved import PriorityTaken as BandClash
+from ovnloom.sdk.internal.ovn.reserved import reserve_priority
 
 
 @dataclass(frozen=True, slots=True)

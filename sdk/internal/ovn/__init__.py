@@ -1,0 +1,1 @@
+"""What only plugins and commands need of OVN."""
