@@ -11,7 +11,7 @@ from typing import Annotated, Literal, NoReturn
 
 import typer
 
-from ovnloom.sandbox import bed, build, checks, cluster, datacentre, scale_page, teardown
+from ovnloom.sandbox import bed, build, checks, cluster, datacentre, release, scale_page, teardown
 from ovnloom.sandbox import bench as bench_run
 from ovnloom.sandbox import conformance as conformance_suite
 from ovnloom.sandbox import dev as dev_loop
@@ -134,6 +134,16 @@ def build_command(
     board = Board()
     build.build_all(plan_of(name), board, install=not no_install, origin=origin_of(download, from_source))
     board.say("everything is built")
+
+
+@app.command(name="release")
+def release_command(
+    output: Annotated[Path, typer.Option(help="An empty folder for the files.")] = Path("dist"),
+    registry: Annotated[str, typer.Option(help="Where the image will be published; the chart's default.")] = release.REGISTRY,
+    arch: Annotated[list[str], typer.Option(help="An architecture to build the image for. Repeatable.")] = ["amd64", "arm64"],  # noqa: B006
+) -> None:
+    """Builds the wheel, the chart archive, the images, kubectl-ko and their checksums from the last commit."""
+    release.build(default_cache(), Board(), output.resolve(), registry, arch)
 
 
 @app.command(context_settings=PASS_ON)

@@ -42,6 +42,7 @@ class Image:
     layers: tuple[Blob, ...]
     entrypoint: tuple[str, ...] = ()
     command: tuple[str, ...] = ()
+    machine: str = ""  # its architecture, if not this machine's
 
 
 def architecture() -> str:
@@ -79,7 +80,7 @@ def _descriptor(blob: Blob, media_type: str) -> dict[str, object]:
 def config_of(image: Image) -> Blob:
     return json_blob(
         {
-            "architecture": architecture(),
+            "architecture": image.machine or architecture(),
             "os": "linux",
             "config": {"Entrypoint": list(image.entrypoint), "Cmd": list(image.command), "Env": [PATH]},
             "rootfs": {"type": "layers", "diff_ids": [f"sha256:{layer.digest}" for layer in image.layers]},
@@ -99,14 +100,14 @@ def write_image(target: Path, image: Image, *, thin: bool = False) -> None:
             "layers": [_descriptor(layer, LAYER) for layer in image.layers],
         }
     )
-    write_archive(target, image.name, manifest, [config, *(image.layers[-1:] if thin else image.layers)])
+    write_archive(target, image.name, manifest, [config, *(image.layers[-1:] if thin else image.layers)], image.machine)
 
 
-def write_archive(target: Path, name: str, manifest: Blob, blobs: Sequence[Blob]) -> None:
+def write_archive(target: Path, name: str, manifest: Blob, blobs: Sequence[Blob], machine: str = "") -> None:
     """An archive of one manifest and *blobs*. Blobs that the reader already holds may be left out: that makes it thin."""
     entry = _descriptor(manifest, MANIFEST)
     entry["annotations"] = {"io.containerd.image.name": name, "org.opencontainers.image.ref.name": name.rsplit(":", 1)[1]}
-    entry["platform"] = {"architecture": architecture(), "os": "linux"}
+    entry["platform"] = {"architecture": machine or architecture(), "os": "linux"}
     index = json_blob({"schemaVersion": 2, "mediaType": INDEX, "manifests": [entry]})
     target.parent.mkdir(parents=True, exist_ok=True)
     fresh = target.with_suffix(".part")

@@ -21,14 +21,13 @@ from ovnloom.sandbox import host, oci
 from ovnloom.sandbox.command import CommandFailed, enclosed, remove_tree, run
 from ovnloom.sandbox.images import base_layer, base_name
 from ovnloom.sandbox.paths import CHECKOUT, HERE, Cache, key_of, key_of_files
-from ovnloom.sandbox.roots import product_root
+from ovnloom.sandbox.roots import EPOCH, Root, product_root
 
 NAME = "docker.io/ovnloom/ovnloom:dev"
 DOCKERFILE = CHECKOUT / "deploy" / "image" / "Dockerfile"
 # What the last layer is made of, by top folder, and what the layers below it are made of.
 SOURCES = ("core", "sdk", "cli", "plugins", "agent", "cni")
 DEPENDENCIES = ("cni", "deploy/image", "pyproject.toml")
-EPOCH = 1_000_000_000
 WRITING = Lock()
 
 
@@ -223,11 +222,11 @@ def build_with_buildah(cache: Cache, log: Path) -> None:
     Buildah(cache, log)("push", "--disable-compression", tag, f"oci:{layout.folder}:dev")
 
 
-def run_dockerfile(cache: Cache, log: Path, context: Path, *options: str) -> None:
+def run_dockerfile(cache: Cache, log: Path, context: Path, *options: str, base: str = "") -> None:
     folder = cache.images / "product"
     buildah = Buildah(cache, log)
     fix_modes(context)
-    base = import_base(cache, buildah)
+    base = base or import_base(cache, buildah, product_root())
     trust = host.TRUST.resolve()
     pip = folder / "pip.conf"
     pip.write_text(host.pip_configuration(Path(sys.executable)) + (f"cert = {host.TRUST}\n" if trust.exists() else ""))
@@ -250,13 +249,12 @@ def stage_context(cache: Cache) -> Path:
     return folder
 
 
-def import_base(cache: Cache, buildah: Buildah) -> str:
+def import_base(cache: Cache, buildah: Buildah, root: Root, *, again: bool = False) -> str:
     """Gives buildah the Debian folder as an image; returns its name."""
-    root = product_root()
     name = f"localhost/ovnloom-base:{base_name(root)}"
-    if not knows(buildah, "inspect", "--type", "image", name):
+    if again or not knows(buildah, "inspect", "--type", "image", name):
         archive = cache.images / "product" / "base.tar"
-        oci.write_image(archive, oci.Image(name, (base_layer(cache, root),), command=("/bin/sh",)))
+        oci.write_image(archive, oci.Image(name, (base_layer(cache, root),), command=("/bin/sh",), machine=root.architecture))
         identity = buildah("pull", f"oci-archive:{archive}", logged=False).strip().splitlines()[-1]
         buildah("tag", identity, name)
         archive.unlink()

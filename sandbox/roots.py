@@ -11,6 +11,7 @@ from ovnloom.sandbox.command import enclosed, run
 from ovnloom.sandbox.paths import CHECKOUT, Cache, key_of, point
 
 RELEASE = "trixie"
+EPOCH = 1_000_000_000  # the time of all files in images
 PRODUCT_PACKAGES = CHECKOUT / "deploy" / "image" / "packages.txt"
 # Images have no file times, by which Debian's bytecode is found stale: each process would compile the standard library anew.
 BYTECODE = "! command -v python3 || python3 -E -m compileall -qf --invalidation-mode unchecked-hash /usr/lib/python3*"
@@ -24,6 +25,7 @@ class Root:
     packages: tuple[str, ...]
     release: str = RELEASE
     installed: bool = True
+    architecture: str = ""  # of a root that is published. It keeps nothing of this machine
 
     def key(self) -> str:
         return key_of(self.release, BYTECODE if self.installed else "", *sorted(self.packages))
@@ -103,7 +105,11 @@ def mmdebstrap(root: Root, target: Path) -> list[str]:
     lines = host.debian_lines(host.apt_sources(), host.release_of_host(), root.release)
     options = [f"--aptopt={line}" for line in host.apt_transport_options()]
     forget = ['--customize-hook=rm -f "$1"/etc/apt/apt.conf.d/99mmdebstrap'] if options else []
+    if root.architecture:  # the address of a mirror may have a password
+        private = f"rm -f etc/hostname etc/resolv.conf && echo 'deb http://deb.debian.org/debian {root.release} main' >etc/apt/sources.list"
+        forget += [f"--architectures={root.architecture}", f'--customize-hook=cd "$1" && {private}']
     return [
+        *(["env", f"SOURCE_DATE_EPOCH={EPOCH}"] if root.architecture else []),
         "mmdebstrap",
         f"--variant={'minbase' if root.installed else 'extract'}",
         f"--include={','.join(root.packages)}",

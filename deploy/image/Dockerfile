@@ -22,6 +22,8 @@ ARG PIP_INDEX_URL
 ARG PIP_EXTRA_INDEX_URL
 ARG PIP_FIND_LINKS
 ARG PIP_CERT
+# With it, bytecode has no timestamps.
+ARG SOURCE_DATE_EPOCH
 COPY pyproject.toml deploy/image/ovnloom-src.pth /tmp/ovnloom/
 # Installs the dependencies, the command and the entry points of a package without files: those come last, by the path file.
 RUN cd /tmp/ovnloom && touch README.md LICENSE \
