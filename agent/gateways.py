@@ -103,4 +103,6 @@ class Gateways:
                 return
             except (OSError, ovs.SwitchError) as error:
                 log.warning("pod.gateways_stay", port=port, reason=str(error))
-                self._failed(attachment, f"its default route does not change to {', '.join(changed.values())}: {error}; start the pod anew")
+                self._failed(
+                    attachment, f"its default route does not change to {', '.join(changed.values())}: {error}; start the pod again"
+                )

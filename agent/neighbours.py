@@ -67,7 +67,7 @@ async def check(vlan: Vlan, mac: str, addresses: Sequence[str], gateways: Sequen
                     raise CniError(
                         TRY_AGAIN,
                         f"IP address {address} has already been used by host with MAC {answers[address]}",
-                        f"list it in spec.excludeIps of Subnet {subnet}, and create the pod anew",
+                        f"list it in spec.excludeIps of Subnet {subnet}, and create the pod again",
                     )
 
 

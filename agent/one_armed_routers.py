@@ -75,7 +75,7 @@ class OneArmedRouters:
         ]
 
     async def apply(self, wanted: Collection[OneArmedRouter], *, userspace: bool) -> None:
-        """A router that has changed, or lost its link, is made anew."""
+        """A router that has changed, or lost its link, is made again."""
         for router, running in list(self._running.items()):
             if router not in wanted or not veth.exists(running.host_end):
                 await self._running.pop(router).remove()

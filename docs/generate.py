@@ -102,6 +102,7 @@ EVERYDAY = {
     *("Row", "RowKey", "MapEntries", "SetElement", "reserve_priority", "Annotations", "Labels", "Finalizer", "ManagedObject", "condition"),
     *("Problem", "Invalid", "Warn", "NotYet", "shown", "WorkerContext"),
 }
+EVERYDAY_READS = {"get", "list", "select", "address_of", "applied_subnet", "address_set", "port_group", "warn", "errors_of", "warnings_of"}
 MODULES = {
     "Tests: `ovnloom.sdk.testing`": "testing",
     "The nodes' side: `ovnloom.sdk.node`": "node",
@@ -201,7 +202,7 @@ def has_fields(value: type) -> bool:
     return hasattr(value, "__struct_fields__") or hasattr(value, "_fields") or hasattr(value, "__dataclass_fields__")
 
 
-def members(value: type) -> Iterator[str]:
+def members(value: type, *, everyday: bool = True) -> Iterator[str]:
     """Methods and properties that have something to say."""
     parts = [part for part in reversed(value.__mro__) if part is value or part.__module__.startswith("ovnloom.core.reading.")]
     for name, member in chain.from_iterable(vars(part).items() for part in parts):
@@ -209,6 +210,8 @@ def members(value: type) -> Iterator[str]:
         if name.startswith("_") or not inspect.isfunction(function) or not function.__doc__ or function.__name__ != name:
             continue
         if function.__doc__.startswith(("For core", "The older name")):
+            continue
+        if value is controller.View and (name in EVERYDAY_READS) != everyday:
             continue
         node = source(function)
         assert not isinstance(node, ast.ClassDef)
@@ -309,6 +312,9 @@ def sdk_pages() -> dict[str, str]:
         for page in (first, parts):
             if some := {name: value for name, value in found.items() if (name in EVERYDAY) == (page is first)}:
                 page.append(topic(title, "", some))
+        if "View" in names:
+            first.append("[More of View](sdk-advanced.md#more-of-view) has its other methods.\n")
+            parts += ["### More of View\n", *members(controller.View, everyday=False)]
         if title == "Rows in OVN":
             parts += [priorities(), tables()]
     for title, name in MODULES.items():

@@ -1,4 +1,4 @@
-"""A bed's life: up, down, status."""
+"""A cluster's life: up, down, status."""
 
 from __future__ import annotations
 
@@ -47,7 +47,7 @@ def healthy(plan: Plan, *, bare: bool) -> bool:
 
 
 def up(plan: Plan, board: Board, *, install_packages: bool, bare: bool, origin: Origin = "packages") -> bool:
-    """Brings the bed up with the present code. Returns False when it was up already. *origin*: see ``build_all``.
+    """Brings the cluster up with the present code. Returns False when it was up already. *origin*: see ``build_all``.
 
     Raises ``BadPlan`` when a healthy bed of that name has other options.
     """
@@ -74,7 +74,7 @@ def up(plan: Plan, board: Board, *, install_packages: bool, bare: bool, origin: 
 
 
 def check_neighbour(plan: Plan) -> None:
-    """Raises ``BadPlan`` unless the bed that *plan* is to be beside, if any, can have it there."""
+    """Raises ``BadPlan`` unless the cluster that *plan* is to be beside, if any, can have it there."""
     if not (name := plan.options.beside):
         return
     if (saved := load_plan(plan.cache, name)) is None:
@@ -90,7 +90,7 @@ def refresh(plan: Plan, saved: Plan, facts: dict[str, str], board: Board, *, ins
     """A healthy bed: nothing to do, unless the code or the chart changed since."""
     was_bare = facts.get("bare") == "yes"
     if saved.options != plan.options or was_bare != bare:
-        raise BadPlan(f"the bed {plan.name!r} runs with {describe(saved.options, was_bare)}; run down first, or give another --name")
+        raise BadPlan(f"the cluster {plan.name!r} runs with {describe(saved.options, was_bare)}; run down first, or give another --name")
     if bare or (facts.get("code") == product.context_key() and facts.get("chart") == install.chart_key(saved)):
         return False
     build.build_all(plan, board, install=install_packages, origin=origin)

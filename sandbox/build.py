@@ -1,4 +1,4 @@
-"""Everything a bed stands on, made once and kept in the cache: programs, Debian folders, images."""
+"""Everything a cluster stands on, made once and kept in the cache: programs, Debian folders, images."""
 
 from __future__ import annotations
 
@@ -19,7 +19,7 @@ AT_ONCE = 8  # steps: most use one CPU at most, or wait for the network
 
 
 def build_all(plan: Plan, board: Board, *, install: bool, with_product: bool = True, origin: Origin = "packages") -> None:
-    """Makes what a bed needs and is missing. *origin*: where Kubernetes, etcd and Helm come from.
+    """Makes what a cluster needs and is missing. *origin*: where Kubernetes, etcd and Helm come from.
 
     Raises ``NotReady``, ``NotPublished`` or ``CommandFailed``; nothing half-made is ever used.
     """
@@ -42,14 +42,14 @@ def complete(cache: Cache) -> bool:
 
 
 def build_base(cache: Cache, board: Board, *, install: bool, origin: Origin = "packages") -> None:
-    """Programs and Debian folders alone: what tests need that start no bed."""
+    """Programs and Debian folders alone: what tests need that start no cluster."""
     host.require(board, install=install)
     with cache.lock("build"):
         run_steps(board, base_steps(cache, origin=origin), AT_ONCE)
 
 
 def build_for_tests(cache: Cache, board: Board) -> None:
-    """What tests need beside a bed: routers of the outside."""
+    """What tests need beside a cluster: routers of the outside."""
     with cache.lock("build"):
         run_steps(board, root_steps(cache, [roots.routers_root()]))
 

@@ -90,7 +90,7 @@ def environment(plan: Plan) -> dict[str, str]:
 
 
 def prepare(plan: Plan, board: Board, kind: Kind, *, install: bool) -> Plan:
-    """Makes what *kind* needs, and no more. Returns the bed as it runs."""
+    """Makes what *kind* needs, and no more. Returns the cluster as it runs."""
     if kind != "fast":
         build.build_base(plan.cache, board, install=install)
         build.build_for_tests(plan.cache, board)

@@ -58,10 +58,10 @@ def plan_of(name: str, options: Options | None = None) -> Plan:
 
 
 def running(name: str) -> Plan:
-    """The bed called *name*. Raises ``BadPlan`` when there is none."""
+    """The cluster called *name*. Raises ``BadPlan`` when there is none."""
     saved = load_plan(default_cache(), name)
     if saved is None:
-        raise BadPlan(f"no bed {name!r} is up: ./loom up" + ("" if name == "loom" else f" --name {name}"))
+        raise BadPlan(f"no cluster {name!r} is up: ./loom up" + ("" if name == "loom" else f" --name {name}"))
     return saved[0]
 
 
@@ -79,7 +79,7 @@ def up(
     proxy: Annotated[Proxy, typer.Option(help="Mode of kube-proxy.")] = "nftables",
     masters: Annotated[int, typer.Option(help="Number of nodes with OVN databases: 1, 3 or 5.")] = 1,
     name: Name = DEFAULT_NAME,
-    beside: Annotated[str, typer.Option(help="A running bed: this one is wired to it, and has other addresses.")] = "",
+    beside: Annotated[str, typer.Option(help="A running cluster: this one is wired to it, and has other addresses.")] = "",
     bare: Annotated[bool, typer.Option("--bare", help="Kubernetes only, without a network.")] = False,
     no_install: NoInstall = False,
     download: Download = False,
@@ -91,14 +91,14 @@ def up(
     board = Board()
     if bed.up(plan, board, install_packages=not no_install, bare=bare, origin=origin_of(download, from_source)):
         hint = "it has no network yet (sandbox/README.md, Install by hand)" if bare else "try: ./loom kubectl get pods -A -o wide"
-        board.say(f"the bed {name!r} is up after {time.monotonic() - begun:.1f} s; {hint}")
+        board.say(f"the cluster {name!r} is up after {time.monotonic() - begun:.1f} s; {hint}")
     else:
-        board.say(f"the bed {name!r} is up already, with the present code: nothing to do")
+        board.say(f"the cluster {name!r} is up already, with the present code: nothing to do")
 
 
 @app.command()
 def down(name: Name = DEFAULT_NAME) -> None:
-    """Removes the bed: containers, namespaces, processes, mounts, cgroups, files."""
+    """Removes the cluster: containers, namespaces, processes, mounts, cgroups, files."""
     begun, plan = time.monotonic(), plan_of(name)
     with plan.cache.lock(f"bed-{name}"):
         left = teardown.down(plan)
@@ -109,7 +109,7 @@ def down(name: Name = DEFAULT_NAME) -> None:
 
 @app.command()
 def status(name: Name = DEFAULT_NAME) -> None:
-    """The bed's nodes, the hosts in VLANs, and what of the bed the kernel has."""
+    """The cluster's nodes, the hosts in VLANs, and what of the cluster the kernel has."""
     saved = load_plan(default_cache(), name)
     left = teardown.remains(plan_of(name))
     if saved is None:
@@ -130,7 +130,7 @@ def status(name: Name = DEFAULT_NAME) -> None:
 def build_command(
     name: Name = DEFAULT_NAME, no_install: NoInstall = False, download: Download = False, from_source: FromSource = False
 ) -> None:
-    """Makes everything a bed stands on: programs, Debian folders, images."""
+    """Makes everything a cluster stands on: programs, Debian folders, images."""
     board = Board()
     build.build_all(plan_of(name), board, install=not no_install, origin=origin_of(download, from_source))
     board.say("everything is built")
@@ -148,7 +148,7 @@ def release_command(
 
 @app.command(context_settings=PASS_ON)
 def kubectl(context: typer.Context) -> None:
-    """kubectl against the bed $OVNLOOM_BED (default: loom), from its `lan` namespace."""
+    """kubectl against the cluster $OVNLOOM_BED (default: loom), from its `lan` namespace."""
     if not (plan_of(DEFAULT_NAME).bin / "kubectl").exists() and asks_for_help(words_after("kubectl")):
         print_help(context)
     run_beside(cluster.kubectl_command, words_after("kubectl"))
@@ -156,12 +156,12 @@ def kubectl(context: typer.Context) -> None:
 
 @app.command(context_settings=PASS_ON)
 def ko() -> None:
-    """`kubectl ko` against the bed $OVNLOOM_BED, as a user's machine runs it."""
+    """`kubectl ko` against the cluster $OVNLOOM_BED, as a user's machine runs it."""
     run_beside(cluster.ko_command, words_after("ko"))
 
 
 def run_beside(command: Callable[..., list[str]], words: list[str]) -> NoReturn:
-    """Runs *command* with *words* in the bed's `lan`. Help needs no bed: without one the kubeconfig does not
+    """Runs *command* with *words* in the cluster's `lan`. Help needs no cluster: without one the kubeconfig does not
     exist, so no cluster is asked.
     """
     if asks_for_help(words) and load_plan(default_cache(), DEFAULT_NAME) is None:
@@ -229,7 +229,7 @@ def install(
     values: Annotated[list[Path], typer.Option("--values", "-f", help="File with values for the chart. Repeatable.")] = [],  # noqa: B006
     name: Name = DEFAULT_NAME,
 ) -> None:
-    """`helm upgrade` with the bed's values and yours over them; without any it takes yours back."""
+    """`helm upgrade` with the cluster's values and yours over them; without any it takes yours back."""
     plan, board = running(name), Board()
     with board.live():
         with board.step("helm upgrade"):
@@ -258,7 +258,7 @@ def conformance(
     procs: Annotated[int, typer.Option(min=1, help="Number of specs that run at the same time.")] = 4,
     name: Name = DEFAULT_NAME,
 ) -> None:
-    """Kubernetes' own end-to-end suite against the bed, as a table; by default the 45 network conformance specs."""
+    """Kubernetes' own end-to-end suite against the cluster, as a table; by default the 45 network conformance specs."""
     if not conformance_suite.run(running(name), Board(), choice(focus, skip), procs):
         raise typer.Exit(1)
 

@@ -39,7 +39,7 @@ def ko_command(plan: Plan, *arguments: str) -> list[str]:
 
 
 def kubectl_argv(plan: Plan, *arguments: str) -> list[str]:
-    """kubectl from the bed's `lan`, as a machine beside the cluster."""
+    """kubectl from the cluster's `lan`, as a machine beside the cluster."""
     return in_lan(plan, *kubectl_command(plan, *arguments))
 
 

@@ -1,4 +1,4 @@
-"""Kubernetes' own end-to-end suite against the bed, and what came of it as a table."""
+"""Kubernetes' own end-to-end suite against the cluster, and what came of it as a table."""
 
 from __future__ import annotations
 
@@ -84,7 +84,7 @@ def table(specs: Iterable[Spec]) -> Table:
 def run(plan: Plan, board: Board, choice: Choice, procs: int, attempts: int = 1) -> bool:
     """Runs the specs of *choice*, *procs* at once, those that fail up to *attempts* times; prints the table; returns whether all passed.
 
-    Results stay in the bed's folder.
+    Results stay in the cluster's folder.
     Raises ``CommandFailed`` when the suite did not get as far as a report.
     """
     focus, skip = choice

@@ -48,7 +48,7 @@ def make(plan: Plan) -> None:
 
 
 def addresses(plan: Plan, vlan: int, number: int) -> str:
-    """ "v4,v6", or the one that the bed has."""
+    """ "v4,v6", or the one that the cluster has."""
     return plan.families(in_vlan(vlan, number), in_vlan6(vlan, number))
 
 

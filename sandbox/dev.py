@@ -45,7 +45,7 @@ def bring(plan: Plan, board: Board) -> bool:
     """Builds the image when the code changed, and replaces the pods. Returns False when nothing changed."""
     if product.fresh(plan.cache) and not stale(plan):
         return False
-    with plan.cache.lock("build"):  # of another bed, maybe with other code
+    with plan.cache.lock("build"):  # of another cluster, maybe with other code
         build.build_image(plan.cache, board)
     with board.step("pods replaced"):
         replace_pods(plan)

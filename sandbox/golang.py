@@ -71,7 +71,7 @@ KUBERNETES_PROGRAMS = ("kube-apiserver", "kube-controller-manager", "kube-schedu
 
 
 def modules() -> list[Module]:
-    """What a bed needs. Other modules are built by the command that needs them."""
+    """What a cluster needs. Other modules are built by the command that needs them."""
     certificates = f"{KUBERNETES}/test/images/agnhost/porter/localhost"
     return [
         Module("etcd", {"etcd": "go.etcd.io/etcd/server/v3"}),

@@ -36,7 +36,7 @@ class Support:
 
 
 def support_images() -> list[Support]:
-    """The images of every bed."""
+    """The images of every cluster."""
     return [
         Support("pause", PAUSE, fill_pause, entrypoint=("/pause",)),
         Support("busybox", f"{SUITE}/busybox:1.37.0-1", fill_busybox, command=("sh",)),

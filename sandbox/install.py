@@ -32,12 +32,12 @@ PORT = 8080
 
 
 def chart_key(plan: Plan) -> str:
-    """Changes with the chart and the bed's values."""
+    """Changes with the chart and the cluster's values."""
     return key_of_files([CHART, VALUES, HERE / "manifests"])
 
 
 def facts(plan: Plan) -> dict[str, str]:
-    """Which code and chart the bed runs."""
+    """Which code and chart the cluster runs."""
     made = product.current(plan.cache)
     return {"code": made.key if made else "", "chart": chart_key(plan)}
 
@@ -59,7 +59,7 @@ def install(plan: Plan, board: Board) -> dict[str, str]:
 
 
 def upgrade(plan: Plan, board: Board) -> dict[str, str]:
-    """Brings the present chart and code to a bed that runs."""
+    """Brings the present chart and code to a cluster that runs."""
     from ovnloom.sandbox import dev
 
     with board.live():
@@ -77,7 +77,7 @@ def upgrade(plan: Plan, board: Board) -> dict[str, str]:
 
 
 def bed_values(plan: Plan) -> str:
-    """`sandbox/values.yaml` for this bed. One of machines alone gets the chart's defaults."""
+    """`sandbox/values.yaml` for this cluster. One of machines alone gets the chart's defaults."""
     section = "dual_stack" if plan.dual else plan.options.stack
     facts = {"stack": section, "pods": plan.pods, "services": plan.services, "dns": plan.dns, "outside": plan.address(OUTSIDE)}
     facts |= {"datapath": "system" if plan.machines else "netdev", "neighbor": plan.first("neighborAddress", "neighborIpv6Address")}
@@ -90,7 +90,7 @@ def bed_values(plan: Plan) -> str:
 
 
 def helm(plan: Plan, *values: Path) -> None:
-    """Installs the chart with the bed's values, and *values* over them. Raises ``CommandFailed`` with Helm's words."""
+    """Installs the chart with the cluster's values, and *values* over them. Raises ``CommandFailed`` with Helm's words."""
     own = plan.folder / "values.yaml"
     own.write_text(bed_values(plan))
     argv = [str(plan.bin / "helm"), "upgrade", "--install", RELEASE, str(CHART), "-n", NAMESPACE, UNCHECKED, "--force-conflicts"]

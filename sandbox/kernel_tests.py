@@ -109,7 +109,7 @@ def booting(plan: Plan, kernel: Kernel, name: str) -> Iterator[Guest]:
     finally:
         teardown.end_space(guest.space)
         remove_tree(guest.folder)
-        with suppress(OSError):  # a bed of that name is up
+        with suppress(OSError):  # a cluster of that name is up
             plan.folder.rmdir()
 
 

@@ -28,7 +28,9 @@ KUBELET = """while true; do
 done
 """
 ANY_MACHINE = "--ignore-preflight-errors=all"  # a container is none that kubeadm knows
-NO_FSYNC = {"extraArgs": [{"name": "unsafe-no-fsync", "value": "true"}]}  # other beds may keep the disk busy, and nothing here outlives it
+NO_FSYNC = {
+    "extraArgs": [{"name": "unsafe-no-fsync", "value": "true"}]
+}  # other clusters may keep the disk busy, and nothing here outlives it
 IMAGES = "kubeadm"  # folder of the archives, below that of the other images
 
 
@@ -78,7 +80,7 @@ def fill(program: str, cache: Cache, folder: Path) -> None:
 
 
 def archives(cache: Cache, program: Path) -> list[Path]:
-    """The images that kubeadm asks for and other beds do not have; *program* is kubeadm."""
+    """The images that kubeadm asks for and other clusters do not have; *program* is kubeadm."""
     folder = cache.images / IMAGES / key_of(node_root().key(), (cache.bin / "current").resolve().name, etcd_tag(cache))
     for old in folder.parent.glob("*"):
         if old != folder:

@@ -145,7 +145,7 @@ def boot(plan: Plan, node: str) -> Machine:
 
 
 def join(plan: Plan, node: str) -> None:
-    """Starts the kubelet and kube-proxy with the bed's certificates."""
+    """Starts the kubelet and kube-proxy with the cluster's certificates."""
     files = {f"/pki/{name}": (plan.pki / name).read_text() for name in ("ca.crt", f"{node}.crt", f"{node}.key", "proxy.kubeconfig")}
     files |= {
         "/etc/kubernetes/kubelet.conf": (plan.pki / f"{node}.kubeconfig").read_text(),

@@ -43,7 +43,7 @@ def forwarding(plan: Plan) -> list[str]:
 
 
 def address_lines(plan: Plan, device: str, v4: str, v6: str) -> list[str]:
-    """Gives *device* the addresses that the bed has. Nobody else can have them: no DAD."""
+    """Gives *device* the addresses that the cluster has. Nobody else can have them: no DAD."""
     lines = {"4": f"addr add {v4}/{LENGTH} dev {device}", "6": f"addr add {v6}/{LENGTH6} dev {device} nodad"}
     return [lines[version] for version in plan.versions]
 
@@ -72,7 +72,7 @@ def make_lan(plan: Plan) -> None:
 
 
 def wire_beside(plan: Plan) -> None:
-    """Joins both switches to those of the other bed. The wires go with this bed's namespace."""
+    """Joins both switches to those of the other cluster. The wires go with this cluster's namespace."""
     lan, other = plan.space("lan"), f"{plan.options.beside}-lan"
     for switch, size in mtu(plan).items():
         wire = f"beside-{switch}"

@@ -1,4 +1,4 @@
-"""Images of plugins' packages, made here and given to the nodes of a bed: elsewhere a registry does that."""
+"""Images of plugins' packages, made here and given to the nodes of a cluster: elsewhere a registry does that."""
 
 from __future__ import annotations
 

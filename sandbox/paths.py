@@ -16,7 +16,7 @@ HERE = CHECKOUT / "sandbox"
 
 @dataclass(frozen=True, slots=True)
 class Cache:
-    """The folders of the cache. Everything in it may be deleted when no bed runs; `loom build` makes it again."""
+    """The folders of the cache. Everything in it may be deleted when no cluster runs; `loom build` makes it again."""
 
     top: Path
 

@@ -1,4 +1,4 @@
-"""The bed's certificates and kubeconfigs: one CA, made by openssl."""
+"""The cluster's certificates and kubeconfigs: one CA, made by openssl."""
 
 from __future__ import annotations
 
@@ -36,7 +36,7 @@ USERS = {
 
 
 def certificates(plan: Plan) -> list[Certificate]:
-    """All certificates of the bed except the CA's own."""
+    """All certificates of the cluster except the CA's own."""
     names = [SERVICE.rsplit(".", cut)[0] for cut in (4, 3, 2)] + [SERVICE]
     service = plan.families("10.96.0.1", "fd00:10:96::1")
     server = [f"IP:{address}" for address in (*plan.addresses(plan.control_plane).split(","), *service.split(","), "127.0.0.1")]

@@ -1,4 +1,4 @@
-"""A bed on paper: names, addresses, folders. Everything here is computed; nothing is made."""
+"""A cluster on paper: names, addresses, folders. Everything here is computed; nothing is made."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ Stack = Literal["ipv4", "ipv6", "dual"]
 Proxy = Literal["nftables", "iptables", "ipvs"]
 Kernel = Literal["debian13", "debian12"]
 
-# No dash, so that no bed's names are the beginning of another's.
+# No dash, so that no cluster's names are the beginning of another's.
 NAME = re.compile(r"[a-z][a-z0-9]{0,14}")
 MAX_NODES = 60
 GATEWAY, OUTSIDE, ROUTER, CONTROL = 254, 253, 252, 251
@@ -26,7 +26,7 @@ ALL_VLANS = ("172.28.0.0/16", "fd00:172:28::/48")
 
 
 class BadPlan(Exception):
-    """The user asked for a bed that cannot be; the message says why."""
+    """The user asked for a cluster that cannot be; the message says why."""
 
 
 def host_slowness() -> int:
@@ -38,7 +38,7 @@ def host_slowness() -> int:
 
 @dataclass(frozen=True, slots=True)
 class Options:
-    """What the user chose. *beside*: the name of another bed, to whose switches this one is wired.
+    """What the user chose. *beside*: the name of another cluster, to whose switches this one is wired.
 
     *nodes* counts the nodes that are containers, *machines* those that are guests with *kernel*.
     """
@@ -57,16 +57,16 @@ class Options:
         total = self.nodes + self.machines
         if min(self.nodes, self.machines) < 0 or not 1 <= total <= MAX_NODES:
             given = f"--nodes {self.nodes}" + (f" --machines {self.machines}" if self.machines else "")
-            raise BadPlan(f"{given}: a bed has 1 to {MAX_NODES} nodes")
+            raise BadPlan(f"{given}: a cluster has 1 to {MAX_NODES} nodes")
         if self.masters not in (1, 3, 5) or self.masters > total:
-            raise BadPlan(f"--masters {self.masters}: 1, 3 or 5 of the bed's {total} nodes hold OVN's databases")
+            raise BadPlan(f"--masters {self.masters}: 1, 3 or 5 of the cluster's {total} nodes hold OVN's databases")
         if self.kernel != "debian13" and not self.machines:
             raise BadPlan(f"--kernel {self.kernel}: containers have the host's kernel; add --machines")
 
 
 @dataclass(frozen=True, slots=True)
 class Plan:
-    """A bed called *name*. Its namespaces and containers are called `<name>-…`; beds share the same addresses.
+    """A cluster called *name*. Its namespaces and containers are called `<name>-…`; beds share the same addresses.
 
     One that is beside another has other addresses for its hosts, Pods and join Subnet.
     """
@@ -104,7 +104,7 @@ class Plan:
         return f"{self.name}-{part}"
 
     def mine(self, name: str) -> bool:
-        """Whether *name* is one of this bed's namespaces or containers, of any size it ever had."""
+        """Whether *name* is one of this cluster's namespaces or containers, of any size it ever had."""
         return re.fullmatch(rf"{self.name}-(lan|out|seed|bench|guest2?|control|switch|router|{'|'.join(VLANS)}|node\d+)", name) is not None
 
     @property
@@ -149,11 +149,11 @@ class Plan:
         return len(self.versions) == 2
 
     def families(self, v4: str, v6: str) -> str:
-        """ "v4,v6", or the one that the bed has."""
+        """ "v4,v6", or the one that the cluster has."""
         return ",".join(value for version, value in (("4", v4), ("6", v6)) if version in self.versions)
 
     def first(self, v4: str, v6: str) -> str:
-        """*v4* if the bed has IPv4, else *v6*."""
+        """*v4* if the cluster has IPv4, else *v6*."""
         return v4 if "4" in self.versions else v6
 
     @property
@@ -194,7 +194,7 @@ class Plan:
         return f"https://{bracketed(self.address(number_of(self.control_plane)))}:6443"
 
     def save(self, facts: dict[str, str]) -> None:
-        """Writes down what the bed is, and *facts* about it, once it runs."""
+        """Writes down what the cluster is, and *facts* about it, once it runs."""
         state = {"options": asdict(self.options), "facts": facts}
         fresh = self.folder / "bed.json.part"
         fresh.write_text(json.dumps(state, indent=1) + "\n")
@@ -237,15 +237,15 @@ def bracketed(address: str) -> str:
 def make_plan(cache: Cache, name: str, options: Options) -> Plan:
     """Raises ``BadPlan`` for a name or options that cannot be."""
     if not NAME.fullmatch(name):
-        raise BadPlan(f"--name {name!r}: a bed's name is up to 15 lower-case letters and digits, a letter first")
+        raise BadPlan(f"--name {name!r}: a cluster's name is up to 15 lower-case letters and digits, a letter first")
     options.check()
     if options.beside == name:
-        raise BadPlan(f"--beside {name}: that is this bed; give the new one another --name")
+        raise BadPlan(f"--beside {name}: that is this cluster; give the new one another --name")
     return Plan(cache, name, options)
 
 
 def load_plan(cache: Cache, name: str) -> tuple[Plan, dict[str, str]] | None:
-    """The bed as it was saved, with its facts; None when there is none, or its `up` did not come to an end."""
+    """The cluster as it was saved, with its facts; None when there is none, or its `up` did not come to an end."""
     blank = make_plan(cache, name, Options())
     try:
         state = json.loads((blank.folder / "bed.json").read_text())

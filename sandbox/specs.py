@@ -1,4 +1,4 @@
-"""Which of the suite's specs are run: named choices, and what no bed can pass. docs/conformance.md says what came of it."""
+"""Which of the suite's specs are run: named choices, and what no cluster can pass. docs/conformance.md says what came of it."""
 
 from __future__ import annotations
 

@@ -50,7 +50,7 @@ def seed(plan: Plan, made: product.Product | None) -> None:
 
 
 def select(cache: Cache, made: product.Product | None) -> None:
-    """Makes the store for the present images the one that new beds stand on."""
+    """Makes the store for the present images the one that new clusters stand on."""
     path = cache.store / store_key(made)
     point(cache.store / "current", path)
     remove_unused(cache, path)
@@ -77,7 +77,7 @@ def fill(machine: Machine, folder: Path, made: product.Product | None) -> None:
         succeeds(["umount", "-l", str(machine.root)])
         shutil.rmtree(machine.folder, ignore_errors=True)
         for empty in (machine.folder.parent, machine.plan.folder, *teardown.our_cgroups(machine.plan)):
-            with contextlib.suppress(OSError):  # a bed of that name is up
+            with contextlib.suppress(OSError):  # a cluster of that name is up
                 empty.rmdir()
 
 
@@ -123,7 +123,7 @@ def share(store: Path, machine: Machine) -> None:
 
 
 def as_disk(plan: Plan) -> Path:
-    """The bed's store as a file system for guests. It is written when it is first asked for, and goes with the store."""
+    """The cluster's store as a file system for guests. It is written when it is first asked for, and goes with the store."""
     disk, fresh = of_bed(plan) / "disk", plan.folder / "store.part"
     with WRITING:
         if not disk.exists():
@@ -133,7 +133,7 @@ def as_disk(plan: Plan) -> Path:
 
 
 def remove_unused(cache: Cache, keep: Path) -> None:
-    """Removes the stores no bed stands on; each bed's folder holds a link to its own."""
+    """Removes the stores no cluster stands on; each cluster's folder holds a link to its own."""
     used = {keep.resolve(), *(link.resolve() for link in cache.beds.glob("*/store"))}
     for old in cache.store.iterdir():
         if not old.is_symlink() and old.resolve() not in used:
@@ -141,7 +141,7 @@ def remove_unused(cache: Cache, keep: Path) -> None:
 
 
 def stand_on(plan: Plan) -> None:
-    """Binds a bed to the present store, for as long as its folder exists."""
+    """Binds a cluster to the present store, for as long as its folder exists."""
     point(plan.folder / "store", current(plan.cache))
 
 

@@ -60,7 +60,7 @@ def obtain(cache: Cache, supply: Supply, log: Path) -> Path:
 
 
 def programs(cache: Cache, module: Module) -> Path:
-    """The folder with the programs of *module*, for commands and tests that need more than a bed does."""
+    """The folder with the programs of *module*, for commands and tests that need more than a cluster does."""
     return obtain(cache, choose(cache, module), cache.logs / f"programs-{module.name}.log")
 
 

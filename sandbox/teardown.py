@@ -1,4 +1,4 @@
-"""Takes a bed down by what the kernel shows, not by what was written down: it works after any kind of death of `up`."""
+"""Takes a cluster down by what the kernel shows, not by what was written down: it works after any kind of death of `up`."""
 
 from __future__ import annotations
 
@@ -25,7 +25,7 @@ PATIENCE = 10.0
 
 @dataclass(frozen=True, slots=True)
 class Remains:
-    """What the kernel still has of a bed."""
+    """What the kernel still has of a cluster."""
 
     containers: list[str]
     spaces: list[str]
@@ -72,14 +72,14 @@ def our_spaces(plan: Plan) -> list[str]:
 
 
 def our_mounts(plan: Plan) -> list[str]:
-    """Mount points below the bed's folder, the deepest first."""
+    """Mount points below the cluster's folder, the deepest first."""
     points = [line.split()[4].replace("\\040", " ") for line in Path("/proc/self/mountinfo").read_text().splitlines()]
     below = [point for point in points if point.startswith(f"{plan.folder}/")]
     return sorted(below, key=len, reverse=True)
 
 
 def our_cgroups(plan: Plan) -> list[Path]:
-    """The bed's group in every hierarchy of v1, and in v2."""
+    """The cluster's group in every hierarchy of v1, and in v2."""
     places = [CGROUPS / plan.cgroup, *(entry / plan.cgroup for entry in CGROUPS.iterdir() if entry.is_dir() and not entry.is_symlink())]
     return [place for place in places if place.is_dir()]
 
@@ -94,7 +94,7 @@ def processes_in(spaces: list[str]) -> set[int]:
 
 
 def processes_below(plan: Plan) -> set[int]:
-    """The processes of the bed's cgroups."""
+    """The processes of the cluster's cgroups."""
     pids: set[int] = set()
     for top in our_cgroups(plan):
         for folder, _, _ in os.walk(top):
@@ -153,7 +153,7 @@ def remove_cgroups(plan: Plan) -> None:
 
 
 def down(plan: Plan) -> Remains:
-    """Removes everything of the bed, and returns what is left: nothing, unless the kernel refuses."""
+    """Removes everything of the cluster, and returns what is left: nothing, unless the kernel refuses."""
     with ThreadPoolExecutor(4) as pool:
         list(pool.map(lambda name: succeeds(["runc", "delete", "-f", name]), our_containers(plan)))
     end_processes(lambda: processes_in(our_spaces(plan)) | processes_below(plan))

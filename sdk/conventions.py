@@ -83,7 +83,7 @@ class Installed:
         return found
 
     def enabled(self) -> list[plugins.Plugin]:
-        """The plugins of the default configuration, those that it requires, and it, made anew. Raises ``ConfigError``."""
+        """The plugins of the default configuration, those that it requires, and it, made again. Raises ``ConfigError``."""
         made = []
         for one in self._loaded:
             made.append(type(one)(one.config, one.cluster))
@@ -421,7 +421,7 @@ def _place(frame: FrameType | None, package: str) -> str:
 
 
 def restart_changes_nothing(plugin: Installed) -> Faults:
-    """A controller that starts anew returns the same for the same objects: the plugin keeps nothing in mind.
+    """A controller that starts again returns the same for the same objects: the plugin keeps nothing in mind.
 
     What it has to know later belongs into an object, or into OVN.
     """

@@ -146,7 +146,7 @@ def _unusable_subnets(waits: Iterable[str], result: DryRunResult) -> Mapping[str
         elif findings.errors:
             reasons[subnet] = f"Subnet {subnet} is not valid: {'; '.join(findings.errors)}"
         elif findings.obj.metadata.deletion_timestamp:
-            reasons[subnet] = f"Subnet {subnet} is being deleted; make it anew or choose another"
+            reasons[subnet] = f"Subnet {subnet} is being deleted; make it again or choose another"
     return reasons
 
 

@@ -239,7 +239,7 @@ def _why_not_bound(facts: Facts) -> str:
     if facts.interface and facts.sandbox:
         return (
             f"{facts.name} is not there, although the pod runs: Multus has not asked for it. Is Multus installed on node {facts.node}? "
-            "A pod gets an interface that was added later when it is created anew"
+            "A pod gets an interface that was added later when it is created again"
         )
     return (
         f"no chassis has claimed port {facts.port}: the runtime of node {facts.node} has not called the CNI plugin yet, or it has no "

@@ -1,6 +1,6 @@
 """Who holds which address and since when, from all sources: IP objects, annotations, ports in OVN. They must agree. Pure.
 
-The IP objects are the record. The controller's leases are made anew from them and from what objects ask for.
+The IP objects are the record. The controller's leases are made again from them and from what objects ask for.
 """
 
 from __future__ import annotations

@@ -34,5 +34,5 @@ def explain_kubectl(stderr: str) -> str:
     if re.search(r"was refused|Unable to connect|no configuration has been provided|no such host|i/o timeout|connection refused", text):
         return f"the API server does not answer: {text}; is it the right cluster? `kubectl config current-context` tells"
     if "Unauthorized" in stderr or "must be logged in" in stderr:
-        return f"the API server does not know you: {text}; log in anew, or choose another --context"
+        return f"the API server does not know you: {text}; log in again, or choose another --context"
     return text

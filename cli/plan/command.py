@@ -29,7 +29,7 @@ FAULTY = "Existing problems, not caused by this change:"
 
 @dataclass(frozen=True, slots=True)
 class PlanRequest:
-    """What the user wants to know the consequences of: of manifests, or of a *config* that would replace the one in force."""
+    """What the user wants to know the consequences of: of manifests, or of a *config* that would replace the one in effect."""
 
     manifests: tuple[Manifest, ...] = ()
     deleted: bool = False
@@ -92,9 +92,9 @@ def _title(key: Key, verb: Verb | None) -> str:
 
 
 def configurations(given: Path | None) -> tuple[Path | None, Config | None]:
-    """The file of the configuration in force, and the one that would replace it.
+    """The file of the configuration in effect, and the one that would replace it.
 
-    Where ``OVNLOOM_CONFIG`` names the one in force, *given* is what would replace it. Elsewhere *given* is in force.
+    Where ``OVNLOOM_CONFIG`` names the one in effect, *given* is what would replace it. Elsewhere *given* is in effect.
     """
     in_force = os.environ.get("OVNLOOM_CONFIG")
     if not in_force or given is None or str(given) == in_force:

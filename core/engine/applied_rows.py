@@ -1,4 +1,4 @@
-"""Which rows an object has in force, for hooks that are called about other objects: ``view.applied_rows``.
+"""Which rows an object has in effect, for hooks that are called about other objects: ``view.applied_rows``.
 
 They are what plugins contributed for it in this process and, until it has been rendered here, what an earlier process wrote for it.
 """

@@ -190,7 +190,7 @@ class Leader:
             until, times = self.deadline, self._times.for_slow_server(self._answer_time)
             if self.may_write():
                 await self._try_acquire_or_renew()
-            if time.monotonic() >= until:  # also if it was granted too late: what could not write meanwhile has to begin anew
+            if time.monotonic() >= until:  # also if it was granted too late: what could not write meanwhile has to begin again
                 return f"it could not be renewed for {times.renew_deadline:.2g} s"
 
     async def _try_acquire_or_renew(self) -> bool:

@@ -129,7 +129,7 @@ class Idl(ovs.db.idl.Idl):  # type: ignore[misc]  # ovs is untyped
         self.run()
 
     def reload(self) -> None:
-        """Connects anew and loads everything, whatever the server could tell from its history."""
+        """Connects again and loads everything, whatever the server could tell from its history."""
         self.last_id = _NO_TRANSACTION
         self.force_reconnect()
 

@@ -32,7 +32,7 @@ class _SameReads:
 
 
 class ReaderIndex:
-    """Who read what; forgotten and recorded anew at each rendering."""
+    """Who read what; forgotten and recorded again at each rendering."""
 
     def __init__(self) -> None:
         self._same_reads: dict[tuple[ReadKey, ...], _SameReads] = {}

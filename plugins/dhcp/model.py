@@ -1,6 +1,6 @@
 """Options of DHCP and of router advertisements, as authors write them: ``lease_time=3600,dns_server=10.0.0.5;10.0.0.6``.
 
-OVN copies a value into the action of a logical flow as it is. So each value is read as what it must be, and written anew.
+OVN copies a value into the action of a logical flow as it is. So each value is read as what it must be, and written again.
 Names and types: ovn-nb(5), tables DHCP_Options and Logical_Router_Port.
 """
 

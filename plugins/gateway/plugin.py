@@ -40,10 +40,10 @@ from ovnloom.sdk.ovn import southbound_of_environment
 from ovnloom.sdk.replies import return_paths
 from ovnloom.sdk.uplinks import has_lost_default_route
 
-EGRESS_PRIORITY = reserve_priority("Logical_Router_Policy", 29000, "the way out of the cluster")  # the plugin node has the same
+EGRESS_PRIORITY = reserve_priority("Logical_Router_Policy", 29000, "the egress path of the cluster")  # the plugin node has the same
 TO_HOSTS_PRIORITY = reserve_priority("Logical_Router_Policy", 29405, "to hosts on a VLAN, from pods that leave by chosen nodes")
-POD_EGRESS_PRIORITY = reserve_priority("Logical_Router_Policy", 29250, "the way out of one pod")
-POD_TO_HOSTS_PRIORITY = reserve_priority("Logical_Router_Policy", 29412, "to hosts on a VLAN, from a pod with its own way out")
+POD_EGRESS_PRIORITY = reserve_priority("Logical_Router_Policy", 29250, "the egress path of one pod")
+POD_TO_HOSTS_PRIORITY = reserve_priority("Logical_Router_Policy", 29412, "to hosts on a VLAN, from a pod with its own egress path")
 MAX_ECMP = 16  # active gateways of a Subnet; further ones are standby
 
 FIELDS = (

@@ -9,8 +9,8 @@ from ovnloom.plugins.interconnect.routes import Decision, LocalNetworks
 from ovnloom.sdk import MapEntries, Row, RowKey, Value, reserve_priority
 from ovnloom.sdk.names import REMOTE_PORT
 
-LEARNED = reserve_priority("Logical_Router_Policy", 29500, "to blocks that other clusters advertise, before any way out")
-MANUAL = reserve_priority("Logical_Router_Policy", 29510, "static routes to other clusters, before any way out")
+LEARNED = reserve_priority("Logical_Router_Policy", 29500, "to blocks that other clusters advertise, before any egress path")
+MANUAL = reserve_priority("Logical_Router_Policy", 29510, "static routes to other clusters, before any egress path")
 SPOOFED = reserve_priority("Logical_Router_Policy", 31220, "from other clusters, with a source address of this one")
 ADMITTED = reserve_priority("Logical_Router_Policy", 31210, "from other clusters to what may be advertised")
 NOT_ADMITTED = reserve_priority("Logical_Router_Policy", 31200, "from other clusters to anything else")

@@ -37,8 +37,8 @@ REPLIES = Priorities(
 )
 POD = Priorities(
     reserve_priority("Logical_Router_Policy", 29255, "from a pod with an external address, where routes lead to its external Subnet"),
-    reserve_priority("Logical_Router_Policy", 29250, "the way out of one pod"),  # the plugin gateway has the same, and the next
-    reserve_priority("Logical_Router_Policy", 29412, "to hosts on a VLAN, from a pod with its own way out"),
+    reserve_priority("Logical_Router_Policy", 29250, "the egress path of one pod"),  # the plugin gateway has the same, and the next
+    reserve_priority("Logical_Router_Policy", 29412, "to hosts on a VLAN, from a pod with its own egress path"),
 )
 BLOCK = Priorities(
     reserve_priority("Logical_Router_Policy", 29210, "from a block with an external address, where routes lead to its external Subnet"),
@@ -53,14 +53,14 @@ AFTER_POLICY_ROUTES = {
     ),
     POD: Priorities(
         reserve_priority("Logical_Router_Policy", 6, "after policyRoutes: from a pod with an OvnFip, where routes lead to its Subnet"),
-        reserve_priority("Logical_Router_Policy", 5, "after policyRoutes: the way out of a pod with an OvnFip"),
+        reserve_priority("Logical_Router_Policy", 5, "after policyRoutes: the egress path of a pod with an OvnFip"),
     ),
 }
 PAST_NAT_GATEWAYS = reserve_priority("Logical_Router_Policy", 4, "from pods with an external address to hosts in its Subnet, in other Vpcs")
 
 
 class Traffic(NamedTuple):
-    """Packets that a rule translates on their way out."""
+    """Packets that a rule translates at egress."""
 
     family: int
     match: str

@@ -16,7 +16,7 @@ _NAMES_DESTINATION = re.compile(r"\.dst\s*==(?!\s*(0\.0\.0\.0|::)/0)")
 
 def _gateways(plural: str, kind: str, *, namespaced: bool) -> Kind[Object]:
     """Their router policies take the traffic of Pods, whatever the routes say. They have a ``spec`` only while their plugin is enabled."""
-    indexes = {"way out of": lambda gateway: [gateway.spec.vpc] if hasattr(gateway, "spec") else []}
+    indexes = {"egress path of": lambda gateway: [gateway.spec.vpc] if hasattr(gateway, "spec") else []}
     return Kind("kubeovn.io", "v1", plural, kind, Object, namespaced=namespaced, optional=True, indexes=indexes)
 
 
@@ -88,7 +88,7 @@ def routing_of(name: str, external: Subnet, target: Subnet | None, view: View, c
 
 
 def has_gateways(vpc: str, view: View) -> bool:
-    return any(any(view.scan(kind, "way out of", vpc)) for kind in GATEWAYS)
+    return any(any(view.scan(kind, "egress path of", vpc)) for kind in GATEWAYS)
 
 
 def destinations(routes: Sequence[Route]) -> list[net.Network]:

@@ -51,7 +51,7 @@ def dnat_rows(rule: OvnDnatRule, translation: Translation, view: View, cluster: 
 def fip_for_pods(translation: Translation, view: View, cluster: ClusterConfig) -> Iterator[Contribution]:
     """In the default Vpc, a Pod's own switch translates the address of an OvnFip.
 
-    On the way out the client would get the address of its node. That gets no reply, and passes the policies of the node's Pods.
+    At egress the client would get the address of its node. That gets no reply, and passes the policies of the node's Pods.
     """
     if translation.vpc == cluster.router:
         name = f"ovn-fip:{translation.rule.metadata.name}"

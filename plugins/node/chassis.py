@@ -74,7 +74,7 @@ def stale_chassis(found: Iterable[Chassis], nodes: Mapping[str, NodeChassis], be
         if chassis.name in named:
             continue
         if (node := nodes.get(chassis.hostname)) is not None:
-            # the node was installed anew: its old chassis keeps the new one from being added
+            # the node was installed again: its old chassis keeps the new one from being added
             if node.chassis and node.chassis not in names:
                 yield chassis
         elif (

@@ -35,7 +35,7 @@ from ovnloom.sdk.replies import marked_requests
 
 TO_NODES_PRIORITY = reserve_priority("Logical_Router_Policy", 30000, "traffic to nodes")
 RETURN_PRIORITY = reserve_priority("Logical_Router_Policy", 30100, "answers to the node that a connection came by")
-EGRESS_PRIORITY = reserve_priority("Logical_Router_Policy", 29000, "the way out of the cluster")
+EGRESS_PRIORITY = reserve_priority("Logical_Router_Policy", 29000, "the egress path of the cluster")
 # In a chain that the others jump to. OVN 25.03 matches a policy with several next hops in every chain, so these must outrank it.
 SAME_NODE_PRIORITY = reserve_priority("Logical_Router_Policy", 32761, "only after a jump from another policy: to the pod's own node")
 FURTHER_ADDRESSES_PRIORITY = reserve_priority("Logical_Router_Policy", 32760, "the same for addresses that pods send with beside their own")

@@ -103,4 +103,4 @@ def ignored_changes(pod: Pod, lease: AddressLease) -> Iterator[str]:
     for key, held in ((IP_ADDRESS, lease.text), (MAC_ADDRESS, lease.mac), (LOGICAL_SWITCH, lease.subnet)):
         if (asked := annotations.get(key, held)).lower() != held:
             written = annotation_for(lease.provider, key)
-            yield f"annotation {written}: the pod keeps {held} as long as it lives; to have {shown(asked)}, make it anew"
+            yield f"annotation {written}: the pod keeps {held} as long as it lives; to have {shown(asked)}, recreate it"

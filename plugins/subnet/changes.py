@@ -96,7 +96,7 @@ def of_ip(ip: Ip, old: Ip | None) -> Iterator[str]:
             yield f"spec.{field}: {shown(text)} has capital letters; write {shown(text.lower())}"
     for attribute, field in IMMUTABLE.items() if old else ():
         if (before := getattr(old.spec, attribute)) and getattr(ip.spec, attribute) != before:  # type: ignore[union-attr]
-            yield f"spec.{field}: cannot be changed from {shown(before)}; delete the IP object and create it anew"
+            yield f"spec.{field}: cannot be changed from {shown(before)}; delete the IP object and create it again"
 
 
 def of_pod(pod: Pod, request: AddressRequest, view: View) -> Iterator[str]:

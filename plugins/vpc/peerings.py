@@ -14,7 +14,7 @@ from ovnloom.plugins.vpc.model import ROUTE_POLICIES, VPCS, NetworkSet, Peering,
 from ovnloom.sdk import SUBNETS, Row, RowKey, Subnet, Value, View, net, reserve_priority, shown
 from ovnloom.sdk.names import APPLIED_CIDR, in_ovn
 
-TO_PEERS = reserve_priority("Logical_Router_Policy", 29600, "to the peers of a Vpc, before any way out")
+TO_PEERS = reserve_priority("Logical_Router_Policy", 29600, "to the peers of a Vpc, before any egress path")
 TO_PEERS_FROM_VLANS = reserve_priority("Logical_Router_Policy", 30055, "from pods on a VLAN to the peers of a Vpc, with overlayOnlyRouting")
 EXAMPLE = "169.254.0.1/30"
 LINK_LOCAL = net.network("fe80::/10")

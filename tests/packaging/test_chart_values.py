@@ -117,7 +117,7 @@ THEIR_DEFAULTS = {
 def test_default_values_of_kube_ovns_charts_are_taken(chart: str) -> None:
     """What they say of the image is of Kube-OVN's: ovnloom has its own."""
     manifests = render(**{**THEIR_DEFAULTS[chart], "MASTER_NODES": "10.0.0.1"})
-    assert container(manifests, "DaemonSet", "ovs-ovn")["image"] == "docker.io/ovnloom/ovnloom:0.1.0"
+    assert container(manifests, "DaemonSet", "ovs-ovn")["image"] == "docker.io/ovnloom/ovnloom:0.2.0"
 
 
 @pytest.mark.parametrize("chart", THEIR_DEFAULTS)
@@ -159,10 +159,10 @@ def image(folder: str, repository: str, tag: str) -> dict[str, Any]:
 @pytest.mark.parametrize(
     ("given", "used"),
     [
-        (("example.com/net", "kubeovn", "v1.15.10@sha256:0a"), "example.com/net/ovnloom:0.1.0"),
-        (("example.com", "mirror/kube-ovn", "1.14.4-fips"), "example.com/mirror/ovnloom:0.1.0"),
-        (("docker.io", "kubeovn/kube-ovn", "latest"), "docker.io/ovnloom/ovnloom:0.1.0"),
-        (("docker.io/ovnloom", "ovnloom", "v1.14.4"), "docker.io/ovnloom/ovnloom:0.1.0"),
+        (("example.com/net", "kubeovn", "v1.15.10@sha256:0a"), "example.com/net/ovnloom:0.2.0"),
+        (("example.com", "mirror/kube-ovn", "1.14.4-fips"), "example.com/mirror/ovnloom:0.2.0"),
+        (("docker.io", "kubeovn/kube-ovn", "latest"), "docker.io/ovnloom/ovnloom:0.2.0"),
+        (("docker.io/ovnloom", "ovnloom", "v1.14.4"), "docker.io/ovnloom/ovnloom:0.2.0"),
         (("example.com/net", "ovnloom", "v1.14.4"), "example.com/net/ovnloom:v1.14.4"),
         (("example.com/net", "kube-ovn", "ovnloom-7"), "example.com/net/kube-ovn:ovnloom-7"),
     ],

@@ -1,4 +1,4 @@
-"""The wires and values of a bed that is beside another. No cluster is started."""
+"""The wires and values of a cluster that is beside another. No cluster is started."""
 
 from __future__ import annotations
 

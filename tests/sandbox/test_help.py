@@ -1,4 +1,4 @@
-"""The verbs of ``./loom`` that pass their arguments on to a program of the bed say how they are used, also when no bed is up."""
+"""The verbs of ``./loom`` that pass their arguments on to a program of the cluster say how they are used, also when no cluster is up."""
 
 from __future__ import annotations
 
@@ -26,4 +26,4 @@ def test_help_without_a_bed(tmp_path: Path, verb: str, words: str) -> None:
 def test_anything_else_needs_a_bed(tmp_path: Path) -> None:
     for words in (["kubectl", "get", "pods"], ["ko", "status"], ["exec", "node1", "ip", "--help"]):
         done = loom(tmp_path, *words)
-        assert done.returncode and "no bed 'loom' is up" in done.stderr
+        assert done.returncode and "no cluster 'loom' is up" in done.stderr

@@ -21,7 +21,7 @@ pytestmark = pytest.mark.node
 
 
 def lacking() -> str:
-    """Why a bed cannot be made here within seconds, or ""."""
+    """Why a cluster cannot be made here within seconds, or ""."""
     if os.geteuid():
         return "needs root"
     if packages := host.missing_packages():
@@ -45,7 +45,7 @@ def plan() -> Iterator[Plan]:
 
 
 def seen(plan: Plan) -> list[str]:
-    """Whatever on this machine bears the bed's name, found without the sandbox's own code."""
+    """Whatever on this machine bears the cluster's name, found without the sandbox's own code."""
     found = []
     for argv in (["ip", "netns", "list"], ["runc", "list"], ["ps", "-eo", "stat,args"], ["find", "/sys/fs/cgroup", "-maxdepth", "2"]):
         lines = subprocess.run(argv, text=True, capture_output=True, check=False).stdout.splitlines()

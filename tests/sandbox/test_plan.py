@@ -1,4 +1,4 @@
-"""A bed on paper: names that cannot be mixed up, addresses of both stacks, what was saved comes back."""
+"""A cluster on paper: names that cannot be mixed up, addresses of both stacks, what was saved comes back."""
 
 from __future__ import annotations
 
@@ -84,5 +84,5 @@ def test_a_bed_beside_another_shares_no_address_with_it(tmp_path: Path) -> None:
     hosts = (*range(1, 61), 252, 253, 254)
     assert len({address for plan in (first, second) for host in hosts for address in plan.management(host)}) == 4 * len(hosts)
     assert first.addresses("node1") == "172.31.0.1,fd00:172:31::1" and set(first.pods.split(",")).isdisjoint(second.pods.split(","))
-    with pytest.raises(BadPlan, match="that is this bed"):
+    with pytest.raises(BadPlan, match="that is this cluster"):
         make_plan(Cache(tmp_path), "a", Options(beside="a"))

@@ -971,6 +971,38 @@ spec:
             type: string
           metadata:
             type: object
+          spec:
+            type: object
+            properties:
+              ovnEip:
+                description: The OvnEip with the external address.
+                type: string
+              ipType:
+                description: 'What ipName names: an IP object when empty, or a Vip.'
+                type: string
+                maxLength: 63
+                x-kubernetes-validations:
+                - rule: self == '' || self == 'ip' || self == 'vip'
+                  messageExpression: '"''" + self + "'' is unknown; choose ip or vip, or leave it out"'
+              ipName:
+                description: The target. The IP object of a Pod is called POD.NAMESPACE.
+                type: string
+              protocol:
+                description: tcp, udp or sctp; tcp when empty.
+                type: string
+              internalPort:
+                type: string
+              externalPort:
+                type: string
+              vpc:
+                description: The Vpc of the addresses below; without them it follows from ipName.
+                type: string
+              v4Ip:
+                description: The target address, instead of ipName.
+                type: string
+              v6Ip:
+                description: The target address, instead of ipName.
+                type: string
           status:
             type: object
             properties:
@@ -1018,38 +1050,6 @@ spec:
               internalPort:
                 type: string
               externalPort:
-                type: string
-          spec:
-            type: object
-            properties:
-              ovnEip:
-                description: The OvnEip with the external address.
-                type: string
-              ipType:
-                description: 'What ipName names: an IP object when empty, or a Vip.'
-                type: string
-                maxLength: 63
-                x-kubernetes-validations:
-                - rule: self == '' || self == 'ip' || self == 'vip'
-                  messageExpression: '"''" + self + "'' is unknown; choose ip or vip, or leave it out"'
-              ipName:
-                description: The target. The IP object of a Pod is called POD.NAMESPACE.
-                type: string
-              protocol:
-                description: tcp, udp or sctp; tcp when empty.
-                type: string
-              internalPort:
-                type: string
-              externalPort:
-                type: string
-              vpc:
-                description: The Vpc of the addresses below; without them it follows from ipName.
-                type: string
-              v4Ip:
-                description: The target address, instead of ipName.
-                type: string
-              v6Ip:
-                description: The target address, instead of ipName.
                 type: string
 ---
 apiVersion: apiextensions.k8s.io/v1
@@ -1237,6 +1237,38 @@ spec:
             type: string
           metadata:
             type: object
+          spec:
+            type: object
+            properties:
+              ovnEip:
+                description: The OvnEip with the external address.
+                type: string
+              ipType:
+                description: 'What ipName names: an IP object when empty, or a Vip.'
+                type: string
+                maxLength: 63
+                x-kubernetes-validations:
+                - rule: self == '' || self == 'ip' || self == 'vip'
+                  messageExpression: '"''" + self + "'' is unknown; choose ip or vip, or leave it out"'
+              ipName:
+                description: The target. The IP object of a Pod is called POD.NAMESPACE.
+                type: string
+              type:
+                description: 'distributed: traffic passes the Pod''s own node; centralized: the gateway node of the Vpc.'
+                type: string
+                maxLength: 63
+                x-kubernetes-validations:
+                - rule: self == '' || self == 'centralized' || self == 'distributed'
+                  messageExpression: '"''" + self + "'' is unknown; choose centralized or distributed, or leave it out"'
+              vpc:
+                description: The Vpc of the addresses below; without them it follows from ipName.
+                type: string
+              v4Ip:
+                description: The target address, instead of ipName.
+                type: string
+              v6Ip:
+                description: The target address, instead of ipName.
+                type: string
           status:
             type: object
             properties:
@@ -1279,38 +1311,6 @@ spec:
                 type: string
               macAddress:
                 description: The MAC address of the OvnEip, if the rule is distributed.
-                type: string
-          spec:
-            type: object
-            properties:
-              ovnEip:
-                description: The OvnEip with the external address.
-                type: string
-              ipType:
-                description: 'What ipName names: an IP object when empty, or a Vip.'
-                type: string
-                maxLength: 63
-                x-kubernetes-validations:
-                - rule: self == '' || self == 'ip' || self == 'vip'
-                  messageExpression: '"''" + self + "'' is unknown; choose ip or vip, or leave it out"'
-              ipName:
-                description: The target. The IP object of a Pod is called POD.NAMESPACE.
-                type: string
-              type:
-                description: 'distributed: traffic passes the Pod''s own node; centralized: the gateway node of the Vpc.'
-                type: string
-                maxLength: 63
-                x-kubernetes-validations:
-                - rule: self == '' || self == 'centralized' || self == 'distributed'
-                  messageExpression: '"''" + self + "'' is unknown; choose centralized or distributed, or leave it out"'
-              vpc:
-                description: The Vpc of the addresses below; without them it follows from ipName.
-                type: string
-              v4Ip:
-                description: The target address, instead of ipName.
-                type: string
-              v6Ip:
-                description: The target address, instead of ipName.
                 type: string
 ---
 apiVersion: apiextensions.k8s.io/v1
@@ -1364,6 +1364,27 @@ spec:
             type: string
           metadata:
             type: object
+          spec:
+            type: object
+            properties:
+              ovnEip:
+                description: The OvnEip with the source address that external hosts see.
+                type: string
+              vpcSubnet:
+                description: The Subnet whose traffic is translated.
+                type: string
+              ipName:
+                description: 'The IP object of the Pod whose traffic is translated: POD.NAMESPACE.'
+                type: string
+              vpc:
+                description: The Vpc of the addresses below; without them it follows from ipName.
+                type: string
+              v4IpCidr:
+                description: The source block or address, instead of vpcSubnet and ipName.
+                type: string
+              v6IpCidr:
+                description: The source block or address, instead of vpcSubnet and ipName.
+                type: string
           status:
             type: object
             properties:
@@ -1403,27 +1424,6 @@ spec:
               v4IpCidr:
                 type: string
               v6IpCidr:
-                type: string
-          spec:
-            type: object
-            properties:
-              ovnEip:
-                description: The OvnEip with the source address that external hosts see.
-                type: string
-              vpcSubnet:
-                description: The Subnet whose traffic is translated.
-                type: string
-              ipName:
-                description: 'The IP object of the Pod whose traffic is translated: POD.NAMESPACE.'
-                type: string
-              vpc:
-                description: The Vpc of the addresses below; without them it follows from ipName.
-                type: string
-              v4IpCidr:
-                description: The source block or address, instead of vpcSubnet and ipName.
-                type: string
-              v6IpCidr:
-                description: The source block or address, instead of vpcSubnet and ipName.
                 type: string
 ---
 apiVersion: apiextensions.k8s.io/v1
@@ -1859,38 +1859,6 @@ spec:
             type: string
           metadata:
             type: object
-          status:
-            type: object
-            properties:
-              ports:
-                type: string
-              service:
-                type: string
-              conditions:
-                type: array
-                items:
-                  type: object
-                  properties:
-                    type:
-                      type: string
-                    status:
-                      type: string
-                    reason:
-                      type: string
-                    message:
-                      type: string
-                    observedGeneration:
-                      type: integer
-                      format: int64
-                    lastUpdateTime:
-                      type: string
-                      format: date-time
-                    lastTransitionTime:
-                      type: string
-                      format: date-time
-                  required:
-                  - type
-                  - status
           spec:
             type: object
             properties:
@@ -1934,6 +1902,38 @@ spec:
                       type: integer
                     targetPort:
                       type: integer
+          status:
+            type: object
+            properties:
+              ports:
+                type: string
+              service:
+                type: string
+              conditions:
+                type: array
+                items:
+                  type: object
+                  properties:
+                    type:
+                      type: string
+                    status:
+                      type: string
+                    reason:
+                      type: string
+                    message:
+                      type: string
+                    observedGeneration:
+                      type: integer
+                      format: int64
+                    lastUpdateTime:
+                      type: string
+                      format: date-time
+                    lastTransitionTime:
+                      type: string
+                      format: date-time
+                  required:
+                  - type
+                  - status
 ---
 apiVersion: apiextensions.k8s.io/v1
 kind: CustomResourceDefinition

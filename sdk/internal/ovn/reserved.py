@@ -27,6 +27,7 @@ def reserve_priority(table: str, number: int, purpose: str) -> int:
     *purpose* says what it is for: ``"rate limits of example.com"``. [Priorities](#priorities) has those that are taken, and who wins. OVN
     takes 0 to 32767.
     """
+    purpose = purpose.replace("way out", "egress path")  # packages share a priority by the words of version 0.1
     taken = _reserved.setdefault((table, number), ReservedPriority(table, number, purpose))
     if taken.purpose != purpose:
         raise PriorityTaken(f"priority {number} of {table} is reserved for {taken.purpose}; choose another for {purpose}")

@@ -364,7 +364,7 @@ def test_a_running_pod_keeps_its_address_and_its_author_hears_it(world: FakeClus
     held = world.get(PODS, "web", "default").metadata.annotations[IP_ADDRESS]
     world.apply(pod("web", annotations={IP_ADDRESS: "10.16.0.77"}))
     assert world.get(PODS, "web", "default").metadata.annotations[IP_ADDRESS] == held
-    assert f"ip_address: the pod keeps {held} as long as it lives; to have '10.16.0.77', make it anew" in world.failures[-1].message
+    assert f"ip_address: the pod keeps {held} as long as it lives; to have '10.16.0.77', recreate it" in world.failures[-1].message
     told = len(world.failures)
     assert len(world.restarted().failures) == 0 and len(world.failures) == told
 
