@@ -8,7 +8,7 @@ from ovnloom.sdk import NETWORK_ATTACHMENT_DEFINITIONS, Invalid, NotYet, Subnet,
 from ovnloom.sdk.names import DEFAULT_PROVIDER, NIC, in_ovn
 from ovnloom.sdk.uplinks import ExternalLink, external_link
 
-_NIC_NAME = re.compile(r"[A-Za-z0-9][-A-Za-z0-9_.]{0,14}")
+NIC_NAME = re.compile(r"[A-Za-z0-9][-A-Za-z0-9_.]{0,14}")
 
 
 def link_to(subnet: Subnet, view: View) -> ExternalLink:
@@ -19,7 +19,7 @@ def link_to(subnet: Subnet, view: View) -> ExternalLink:
             raise Invalid(f"Subnet {name} is not external; name one with a Vlan, or with the provider of another network")
         return ExternalLink()
     link = external_link(subnet, view)
-    if _NIC_NAME.fullmatch(link.nic):
+    if NIC_NAME.fullmatch(link.nic):
         return link
     if subnet.metadata.annotations.get(NIC, "").strip():
         raise Invalid(NotYet(f"Subnet {name}: annotation {NIC}: {shown(link.nic)} is not the name of a device; write it like eth1"))

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Iterator
 from typing import NamedTuple
 
@@ -42,6 +43,7 @@ from ovnloom.sdk.names import (
 from ovnloom.sdk.uplinks import ExternalLink
 
 LONGEST_NAME = 52  # of a StatefulSet: name and revision hash together must fit into a label of its Pods
+_WORKLOAD_NAME = re.compile(r"[a-z0-9][-a-z0-9.]*")
 VIA_VPC_ROUTER = ("", "gateway")  # next hops that stand for the Vpc's router
 DISABLED = f'ConfigMap {config.ENABLE_MAP} says {config.ENABLED_KEY}: "false"; set it to "true"'
 
@@ -92,7 +94,7 @@ def resolve(obj: VpcNatGateway, view: View, cluster: ClusterConfig) -> Resolved:
         return Resolved(None, [], disabled=not settings.enabled)
     spec = obj.completed(cluster.namespace)
     errors = [*field_errors(GATEWAYS, obj)] or [*_problems(spec, view, cluster), *settings.errors]
-    applied = last_valid_spec(obj, AppliedSpec)
+    applied = _stored(obj)
     if applied and not errors:
         errors = [*_lan_ip_conflicts(obj, spec, applied, view)]
     if not errors:
@@ -110,6 +112,15 @@ def resolve(obj: VpcNatGateway, view: View, cluster: ClusterConfig) -> Resolved:
     return Resolved(Gateway(obj, applied, lan, outside), errors)
 
 
+def _stored(obj: VpcNatGateway) -> AppliedSpec | None:
+    """The annotation can be edited, so its content gets the checks that do not depend on other objects."""
+    applied = last_valid_spec(obj, AppliedSpec)
+    if applied is None or any(field_errors(GATEWAYS, replace(obj, spec=applied.spec))) or any(_own_problems(applied.spec)):
+        return None
+    nic = applied.external_link.nic
+    return applied if _WORKLOAD_NAME.fullmatch(applied.workload_name) and (not nic or external.NIC_NAME.fullmatch(nic)) else None
+
+
 def _applied_subnet(name: str, view: View) -> Subnet | None:
     """After a restart, core knows nothing of an invalid Subnet that has no rows. Its gateways must go on with the blocks that it had."""
     if applied := view.applied_subnet(name):
@@ -124,7 +135,7 @@ def _applied_subnet(name: str, view: View) -> Subnet | None:
 
 def applied_spec(obj: VpcNatGateway) -> GatewaySpec | None:
     """The ``spec`` that the gateway's Pods were last made from, with its Namespace filled in; ``None`` if it has no Pods."""
-    applied = last_valid_spec(obj, AppliedSpec)
+    applied = _stored(obj)
     return applied.spec if applied else None
 
 
@@ -145,8 +156,7 @@ def warnings(spec: GatewaySpec) -> Iterator[str]:
         yield "spec.replicas: nothing leads to the active replica; give spec.lanIp for the Vpc's routes, or spec.internalSubnets"
 
 
-def _problems(spec: GatewaySpec, view: View, cluster: ClusterConfig) -> Iterator[str]:
-    """A problem that a change of another object can solve is a ``NotYet``: the API server stores the gateway all the same."""
+def _own_problems(spec: GatewaySpec) -> Iterator[str]:
     if len(set(spec.external_subnets)) > 1:
         yield "spec.externalSubnets: a gateway has one external Subnet; create a gateway for each"
     try:
@@ -155,6 +165,11 @@ def _problems(spec: GatewaySpec, view: View, cluster: ClusterConfig) -> Iterator
         yield f"spec.selector: {invalid}"
     yield from bgp.errors(spec.bgp_speaker) if spec.bgp_speaker.enabled else ()
     yield from pod_fields.errors(spec)
+
+
+def _problems(spec: GatewaySpec, view: View, cluster: ClusterConfig) -> Iterator[str]:
+    """A problem that a change of another object can solve is a ``NotYet``: the API server stores the gateway all the same."""
+    yield from _own_problems(spec)
     yield from _namespace_problems(spec, view, cluster)
     lan, outside = view.get(SUBNETS, spec.subnet), view.get(SUBNETS, spec.external_subnet)
     for field, name, subnet in (("subnet", spec.subnet, lan), ("externalSubnets", spec.external_subnet, outside)):

@@ -250,6 +250,18 @@ def test_an_invalid_gateway_keeps_its_pods_if_kubectl_replace_drops_the_annotati
     assert workloads(cluster) and addresses(cluster) and "no Subnet 'nowhere'" in problem(cluster, GATEWAYS, "gw")
 
 
+@pytest.mark.parametrize(
+    ("old", "new"), [(WORKLOAD, "Two Words"), ('"annotations":{}', '"annotations":{"container.x/y":""}'), ("10.0.1.254", "nowhere")]
+)
+def test_an_edited_copy_of_the_last_valid_spec_is_checked(old: str, new: str) -> None:
+    cluster = serving()
+    stored = cluster.get(GATEWAYS, "gw").metadata.annotations[APPLIED_SPEC]
+    assert old in stored
+    cluster.put(annotated(gateway(subnet="nowhere"), **{APPLIED_SPEC: stored.replace(old, new)}))
+    cluster = cluster.restarted()
+    assert not workloads(cluster) and "no Subnet 'nowhere'" in problem(cluster, GATEWAYS, "gw")
+
+
 def test_what_kubernetes_or_the_kernel_would_refuse_is_refused_first() -> None:
     cluster = serving()
     before = written(cluster), routes(cluster)
