@@ -226,7 +226,7 @@ class Attaching:
     async def _attach_configured(
         self, request: Request, attachment: PublishedAttachment, namespace: int, progress: _Progress, undo: Undo
     ) -> PodInterface:
-        """As ``_attach``, for a pod with a PodConfig. With ``eth0`` come its further interfaces; then its state is applied."""
+        """As ``_attach``, for a pod with a PodConfig. With ``eth0`` come its secondary interfaces; then its state is applied."""
         pod, config = await self._pods_changed.wait_for(lambda: self._configured_pod(request, progress))
         further = [one for one in config.spec.interfaces if request.interface == INTERFACE and not is_selected(pod, one.provider)]
         port, marks = host_end(request.container, request.interface), {POD_UID: pod.metadata.uid}
@@ -415,7 +415,7 @@ def _needs_source_routes(request: Request, attachment: PublishedAttachment) -> b
 
 
 async def _route_first_by_source(request: Request, attachment: PublishedAttachment, namespace: int) -> None:
-    """Before a further interface gets its routes. Another CNI plugin may have made ``eth0``."""
+    """Before a secondary interface gets its routes. Another CNI plugin may have made ``eth0``."""
     if _needs_source_routes(request, attachment):
         provider = interfaces_of(attachment.pod).get(INTERFACE)
         first_gateways = PublishedAttachment(attachment.pod, provider).default_gateways if provider else ()
@@ -458,5 +458,5 @@ def _require_no_address(request: Request, attachment: PublishedAttachment) -> No
     if request.only_addresses:
         raise CniError(FAILED, f"{attachment.name} has no address: its Subnet has none to give; write spec.cidrBlock, or leave `ipam` out")
     if request.interface == INTERFACE:
-        message = f"Subnet {subnet} has none to give, and Kubernetes starts no pod without; use it for a further interface"
+        message = f"Subnet {subnet} has none to give, and Kubernetes starts no pod without; use it for a secondary interface"
         raise CniError(FAILED, f"{attachment.name} has no address: {message}, or write its spec.cidrBlock")

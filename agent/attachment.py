@@ -32,7 +32,7 @@ from ovnloom.core.kube.names import (
 from ovnloom.core.plugin_host.plugins import about_attachment
 from ovnloom.sdk.names import DEFAULT_GATEWAY, DEFAULT_ROUTE, MACHINE_PODS
 
-# In ``external_ids`` of the switch's interface, if the pod is attached to a further network by it. Older ones need no marks: each was its
+# In ``external_ids`` of the switch's interface, if the pod is attached to a secondary network by it. Older ones need no marks: each was its
 # pod's only one.
 NETWORK, CONTAINER, POD_INTERFACE = "ovnloom-network", "ovnloom-container", "ovnloom-interface"
 MADE_WITH = "ovnloom-made-with"  # also there, if the runtime knows nothing of the port: the one in whose ADD the agent made it

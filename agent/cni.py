@@ -61,7 +61,7 @@ class CniHandler:
     async def delete(self, request: Request) -> bytes:
         """Succeeds also if there is nothing to delete. Fails only while the switch cannot say whether the port is gone.
 
-        With ``eth0`` go all further interfaces of the container: its pod ends.
+        With ``eth0`` go all secondary interfaces of the container: its pod ends.
         """
         port = host_end(request.container, request.interface)
         self._attaching.cancel(request.container, request.interface)
@@ -88,14 +88,14 @@ class CniHandler:
         if not self._switch.connected:
             raise CniError(TRY_AGAIN, "the local switch does not answer")
         kept = {host_end(attachment.container, attachment.ifname) for attachment in request.attachments}
-        living = {attachment.container for attachment in request.attachments}
+        existing = {attachment.container for attachment in request.attachments}
         removable = set()
         for name, interface in self._switch.interfaces.items():
             ids = interface.external_ids
             if ids.get("vendor") != VENDOR or "pod_name" not in ids:
                 continue
             held_by = "" if MADE_WITH in ids else ids.get(NETWORK, DEFAULT_PROVIDER)
-            if held_by == request.provider or (request.provider == DEFAULT_PROVIDER and ids.get(CONTAINER) not in living):
+            if held_by == request.provider or (request.provider == DEFAULT_PROVIDER and ids.get(CONTAINER) not in existing):
                 removable.add(name)
         if request.provider == DEFAULT_PROVIDER:
             ends = await netns.in_thread(veth.ends)  # an agent that was killed during an ADD may have left one that is not on the switch

@@ -10,7 +10,6 @@ import json
 import os
 import re
 import socket
-import subprocess
 from collections.abc import Iterator
 from contextlib import ExitStack, suppress
 from dataclasses import dataclass
@@ -18,7 +17,7 @@ from pathlib import Path
 
 from ovnloom.agent import forwarding, nft
 from ovnloom.core.desired.host import NODE_LINK
-from ovnloom.sdk.internal.kernel import netns, nftables
+from ovnloom.sdk.internal.kernel import netns, nftables, programs
 
 LOST_AFTER = 2.0  # seconds. A veth delivers within the sender's system call
 _NOT_FIREWALLS = (nft.TABLE, "kube-proxy")  # beginnings of the names of tables
@@ -61,7 +60,7 @@ def tables() -> tuple[Table, ...]:
 
 
 def _saved(program: str) -> Table:
-    text = _run(f"{program}-save", "-t", "filter")
+    text = programs.run(f"{program}-save", "-t", "filter")
     # kube-proxy's rules need ipsets and nfacct counters that the copy lacks, and concern Services only
     lines = (line for line in text.splitlines(keepends=True) if not line.startswith("#") and "KUBE-" not in line)
     return Table((f"{program}-restore",), re.sub(r" \[\d+:\d+\]", "", "".join(lines)))  # without counters
@@ -103,7 +102,7 @@ def _try(copied: tuple[Table, ...], tunnel: Tunnel) -> tuple[bool, bool]:
         if not all(_arrives(*way) for way in ways):  # before anything tracks connections
             raise OSError("packets are lost even without the firewall")
         for table in copied:
-            _run(*table.loader, text=re.sub(r"(?m)^\tflags .*\bowner\b.*\n", "", table.text))  # it would end with its owner
+            programs.run(*table.loader, stdin=re.sub(r"(?m)^\tflags .*\bowner\b.*\n", "", table.text))  # it would end with its owner
         return not tunnel.port or _arrives(*ways[0]), _arrives(*ways[1])
 
 
@@ -120,11 +119,11 @@ def _neighbour(stack: ExitStack, link: str, address: str, node: str) -> socket.s
     def behind() -> socket.socket:
         veth = f"link add name _behind type veth peer name {link} netns /proc/self/fd/{here}"
         everything = "::/0" if ":" in address else "0.0.0.0/0"
-        _run("ip", "-batch", "-", text="\n".join([veth, *configuration("_behind", address, everything)]), fds=(here,))
+        programs.run("ip", "-batch", "-", stdin="\n".join([veth, *configuration("_behind", address, everything)]), fds=(here,))
         return _listening(address, 0)
 
     made = stack.enter_context(netns.in_new_blocking(behind))
-    _run("ip", "-batch", "-", text="\n".join(configuration(link, node, address)))
+    programs.run("ip", "-batch", "-", stdin="\n".join(configuration(link, node, address)))
     return made
 
 
@@ -147,10 +146,3 @@ def _arrives(sender: socket.socket, receiver: socket.socket) -> bool:
                 pass
             return True
     return False
-
-
-def _run(*words: str, text: str = "", fds: tuple[int, ...] = ()) -> str:
-    done = subprocess.run(words, input=text, text=True, capture_output=True, check=False, pass_fds=fds)
-    if done.returncode:
-        raise OSError(f"{words[0]}: {done.stderr.strip()[:300]}")
-    return done.stdout

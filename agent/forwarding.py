@@ -11,7 +11,6 @@ only be changed by that program.
 from __future__ import annotations
 
 import json
-import subprocess
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from pathlib import Path
 from typing import Any, NamedTuple, TypeAlias
@@ -19,7 +18,7 @@ from typing import Any, NamedTuple, TypeAlias
 import structlog
 
 from ovnloom.agent import nft
-from ovnloom.sdk.internal.kernel import netns, nftables
+from ovnloom.sdk.internal.kernel import netns, nftables, programs
 
 log = structlog.get_logger()
 
@@ -179,10 +178,7 @@ def legacy_rules(links: Iterable[str]) -> Iterator[tuple[str, ...]]:
 
 
 def _iptables(program: str, *words: str) -> str:
-    done = subprocess.run([program, "-w", "10", *words], text=True, capture_output=True, check=False)
-    if done.returncode:
-        raise OSError(done.returncode, f"{program} {' '.join(words)}: {done.stderr.strip()}")
-    return done.stdout
+    return programs.run(program, "-w", "10", *words)
 
 
 async def allow_forwarding(links: Iterable[str]) -> frozenset[str]:

@@ -32,7 +32,7 @@ class PodPorts:
         return set(self._locks)
 
     def of_container(self, container: str) -> list[str]:
-        """Those for further networks."""
+        """Those for secondary networks."""
         return [interface.name for interface in self._switch.interfaces.values() if interface.external_ids.get(CONTAINER) == container]
 
     def removals(self, names: set[str]) -> list[ovs.Operation]:

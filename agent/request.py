@@ -246,7 +246,7 @@ def _provider(name: str, interface: str, plugin: str) -> str:
         raise CniError(CONFIGURATION, f"provider {shown(name)}: write it like second.default.ovn, in small letters")
     if plugin != PLUGIN and name in ("", DEFAULT_PROVIDER):
         like = "the NetworkAttachmentDefinition's name and Namespace, like second.default"
-        raise CniError(CONFIGURATION, f"{shown(plugin)} asks for an address, but names no further network: set ipam.provider to {like}")
+        raise CniError(CONFIGURATION, f"{shown(plugin)} asks for an address, but names no secondary network: set ipam.provider to {like}")
     if name in ("", DEFAULT_PROVIDER) and interface != INTERFACE:
         like = "the NetworkAttachmentDefinition's name and Namespace with ovn behind them, like second.default.ovn"
         raise CniError(CONFIGURATION, f"{shown(interface)}: in the default network a pod has {INTERFACE} alone; set provider to {like}")

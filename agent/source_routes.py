@@ -37,7 +37,7 @@ def table_of(kernel: Kernel, name: str) -> int:
 
 
 def add_first(gateways: Iterable[str]) -> None:
-    """Gives ``eth0`` its table. Call it before a further interface can take the default route. *gateways* count if it has none."""
+    """Gives ``eth0`` its table. Call it before a secondary interface can take the default route. *gateways* count if it has none."""
     with Kernel(PROTOCOL) as kernel:
         if INTERFACE in kernel.devices and kernel.devices[INTERFACE].group != FIRST:
             _fill_table(kernel, INTERFACE, gateways, _main_routes(kernel)[INTERFACE])
@@ -77,7 +77,7 @@ def _fill_table(kernel: Kernel, name: str, gateways: Iterable[str], routes: Iter
 def _rules(
     kernel: Kernel, groups: Mapping[str, int], addresses: Collection[Address], routes: Mapping[str, Collection[PodRoute]]
 ) -> Iterator[RoutingRule]:
-    """A rule can reject one group only, so the routes of other further interfaces are listed."""
+    """A rule can reject one group only, so the routes of other secondary interfaces are listed."""
     for address in (address for address in addresses if address.link in groups):
         name, family = address.link, version(address.address)
         own = RoutingRule(family, _OWN, table_of(kernel, name), _source(address, addresses), incoming="lo")  # lo: not what it forwards

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import asyncio
 
-from ovnloom.cli import leader, row_owners
+from ovnloom.cli import bfd_restarts, leader, row_owners
 from ovnloom.cli.local_database import socket_path
 from ovnloom.core.base.errors import ConfigError
 from ovnloom.core.kube.client import Client
@@ -19,3 +19,4 @@ async def serve(nb: str, sb: str, northd: str, *, namespace: str, pod: str, role
         group.create_task(leader.keep(client, nb, sb, northd, namespace=namespace, pod=pod))
         if roles:
             group.create_task(row_owners.keep(southbound))
+            group.create_task(bfd_restarts.keep(southbound))

@@ -5,22 +5,19 @@ the node's whole transaction fail. ovn-northd 25.03 does not keep that column cu
 
 - For a BFD session it stays empty for ports that move between gateway nodes, and for ports that are bound after the row was made.
 - For a health check it still names the previous node if the backend's port moves without going down.
-
-ovn-controller reports each change of a session once, even if that transaction fails. So sessions that stay down are restarted.
 """
 
 from __future__ import annotations
 
 import asyncio
-import random
 from collections.abc import Iterator, Mapping, Sequence
-from contextlib import suppress
 from functools import partial
 from pathlib import Path
 from typing import Any
 
 import structlog
 
+from ovnloom.cli.bfd_restarts import DATABASE, SOURCE_PORTS
 from ovnloom.cli.local_database import follow
 from ovnloom.core.ovn.remote import transact
 from ovnloom.sdk.internal.ovn.monitor import Conditions, Tables
@@ -28,12 +25,8 @@ from ovnloom.sdk.internal.ovn.query import rows, select
 
 log = structlog.get_logger()
 
-DATABASE = "OVN_Southbound"
 REDIRECT_PREFIX = "cr-"  # cr-NAME is the part of router port NAME that is bound to its active gateway node
 BOUND_ROUTER_PORTS = [["type", "==", "l3gateway"], ["type", "==", "chassisredirect"]]
-SOURCE_PORTS = range(49152, 65536)  # RFC 5881, section 4
-
-RESTART_AFTER = (15.0, 900.0)  # seconds that a session is down: at first, and at most
 
 Rows = Sequence[Mapping[str, Any]]
 
@@ -46,37 +39,6 @@ async def keep(southbound: Path) -> None:
     async with asyncio.TaskGroup() as group:
         group.create_task(follow(southbound, DATABASE, sessions, _router_ports, partial(_correct_sessions, remote)))
         group.create_task(follow(southbound, DATABASE, checks, _checked_ports, partial(_correct_checks, remote)))
-        restarts = _Restarts(remote, group)
-        group.create_task(follow(southbound, DATABASE, {"BFD": ["status", "src_port"]}, lambda _: {}, restarts.changed))
-
-
-class _Restarts:
-    """Gives sessions that are down another source port, with exponential backoff. Of several members only the first succeeds."""
-
-    def __init__(self, remote: str, group: asyncio.TaskGroup) -> None:
-        self._remote, self._group = remote, group
-        self._tasks: dict[str, asyncio.Task[None]] = {}
-        self._sessions: Mapping[str, Mapping[str, Any]] = {}
-
-    async def changed(self, tables: Tables) -> None:
-        self._sessions = tables["BFD"]
-        down = {uuid for uuid, session in tables["BFD"].items() if session.get("status") in ("down", "init")}
-        for uuid in self._tasks.keys() - down:
-            self._tasks.pop(uuid).cancel()
-        for uuid in down - self._tasks.keys():
-            self._tasks[uuid] = self._group.create_task(self._restart(uuid))
-
-    async def _restart(self, uuid: str) -> None:
-        delay, longest = RESTART_AFTER
-        while True:
-            await asyncio.sleep(delay / 2)  # in which the last restart shows up
-            where = [["_uuid", "==", ["uuid", uuid]], ["src_port", "==", self._sessions[uuid]["src_port"]], ["status", "!=", "up"]]
-            await asyncio.sleep(delay / 2)
-            free = list({*SOURCE_PORTS} - {session["src_port"] for session in self._sessions.values()})
-            update = {"op": "update", "table": "BFD", "where": where, "row": {"src_port": random.choice(free or SOURCE_PORTS)}}
-            with suppress(OSError):  # the next round tries again
-                await transact(self._remote, DATABASE, [update], None)
-            delay = min(2 * delay, longest)
 
 
 def _router_ports(tables: Tables) -> Conditions:

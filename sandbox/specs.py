@@ -32,7 +32,7 @@ IMPOSSIBLE = {
 }
 NETWORK = Choice(r"\[sig-network\]", "|".join(IMPOSSIBLE))
 POLICIES = NETWORK._replace(focus=r"\[sig-network\] Netpol")
-# What CI has time for: of each matter the spec that says most.
+# What CI has time for: one representative test per area.
 CI = (
     "externalTrafficPolicy=Local for type=NodePort",
     "HealthCheckNodePort correctly when ExternalTrafficPolicy changes",

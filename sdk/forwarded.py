@@ -21,7 +21,6 @@ from ovnloom.core.kube.names import in_ovn
 from ovnloom.core.kube.resource import Fields, Kind
 from ovnloom.core.ovn.keys import RowKey
 from ovnloom.core.reading.view import View
-from ovnloom.sdk.controller import AddressLease
 from ovnloom.sdk.names import POD_MTU, USERSPACE_DATAPATH
 from ovnloom.sdk.routes import RoutedVpcSpec
 from ovnloom.sdk.translated import external_ports
@@ -32,20 +31,16 @@ __all__ = [
     "SUBNETS_BY_BALANCING",
     "Forwarded",
     "Rival",
-    "filter_note",
-    "filtered_by",
     "lost_in_userspace",
     "narrow_subnets",
     "notes",
     "rivals",
-    "unchecked_endpoints",
     "unserved_hosts",
     "unserved_peers",
     "unserved_pods",
 ]
 
 _NOTE = "ovnloom-forwarded"  # begins the keys in ``external_ids``
-_FILTER_NOTE = "ovnloom-filtered"
 _MAX_NAMED = 3  # Subnets in a message
 
 
@@ -156,16 +151,6 @@ def unserved_hosts(vpc: str, view: View, cluster: ClusterConfig) -> Iterator[str
         yield f"hosts in {listed} get no reply, because of u2oInterconnection; let them ask the target, by a route to the router's address"
 
 
-def filter_note(lease: AddressLease, message: str) -> MapEntries:
-    """Return this if your ACLs drop some of what the gateway with *lease* forwards. *message* says which ones, and what to do."""
-    return MapEntries(RowKey("Logical_Switch_Port", lease.port), "external_ids", {_FILTER_NOTE: message})
-
-
-def filtered_by(lease: AddressLease | None, view: View) -> str:
-    """The message of the ``filter_note`` for a gateway's Pod; empty if there is none."""
-    return view.map_entries(RowKey("Logical_Switch_Port", lease.port), "external_ids").get(_FILTER_NOTE, "") if lease else ""
-
-
 def lost_in_userspace(vpc: str, view: View, *, balanced: bool, udp: bool) -> Iterator[str]:
     """Messages about what Pods lose at an external address of *vpc*, if nodes have that datapath. *balanced*: it forwards single ports."""
     if (node := next(view.scan(NODES_BY_DATAPATH, "datapath", "userspace"), None)) is None:
@@ -189,10 +174,3 @@ def _on_ports(forwarded: Forwarded, view: View, cluster: ClusterConfig) -> Itera
             if lease and lease.uid and lease.in_ovn and lease.owner.resource == PODS.resource:
                 found.add((RowKey("Logical_Switch_Port", lease.port), protocol, port))
     return sorted(found)
-
-
-def unchecked_endpoints(vip: str, endpoints: Iterable[str]) -> str:
-    """A note if a rule with health checks balances over IPv6 among listed *endpoints*; else empty."""
-    if ":" in vip and sum(":" in address for address in endpoints) > 1:
-        return "spec.endpoints: IPv6 addresses get no health checks, so a dead one keeps its share; use a selector and a readiness probe"
-    return ""

@@ -4,8 +4,9 @@ Where you can, return values from ``node_state`` instead.
 """
 
 from ovnloom.sdk.internal.kernel.nftables import NftTables
+from ovnloom.sdk.internal.kernel.programs import ProgramError, run
 from ovnloom.sdk.internal.kernel.reconcile import Kernel
 from ovnloom.sdk.internal.kernel.rules import RoutingRule
 from ovnloom.sdk.internal.kernel.subscriptions import watching
 
-__all__ = ["Kernel", "NftTables", "RoutingRule", "watching"]
+__all__ = ["Kernel", "NftTables", "ProgramError", "RoutingRule", "run", "watching"]

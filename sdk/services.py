@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterable
+
 import msgspec
 
 from ovnloom.core.kube.resource import Fields, Kind, Object
@@ -47,4 +49,11 @@ class Service(Object):
 SERVICES: Kind[Service] = Kind("", "v1", "services", "Service", Service)
 
 
-__all__ = ["SERVICES", "Ingress", "LoadBalancerStatus", "Service", "ServicePort", "ServiceSpec", "ServiceStatus"]
+__all__ = ["SERVICES", "Ingress", "LoadBalancerStatus", "Service", "ServicePort", "ServiceSpec", "ServiceStatus", "unchecked_endpoints"]
+
+
+def unchecked_endpoints(vip: str, endpoints: Iterable[str]) -> str:
+    """A note if a rule with health checks balances over IPv6 among listed *endpoints*; else empty."""
+    if ":" in vip and sum(":" in address for address in endpoints) > 1:
+        return "spec.endpoints: IPv6 addresses get no health checks, so a dead one keeps its share; use a selector and a readiness probe"
+    return ""

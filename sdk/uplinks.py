@@ -40,6 +40,10 @@ class Vlan(Object):
 
     spec: VlanSpec = VlanSpec()
 
+    @property
+    def network(self) -> str:
+        return self.spec.provider or self.spec.provider_interface_name
+
 
 VLANS: Kind[Vlan] = Kind("kubeovn.io", "v1", "vlans", "Vlan", Vlan, namespaced=False, optional=True)
 
@@ -47,7 +51,7 @@ VLANS: Kind[Vlan] = Kind("kubeovn.io", "v1", "vlans", "Vlan", Vlan, namespaced=F
 def provider_network(subnet: Subnet, view: View) -> str:
     """The name of the ProviderNetwork that *subnet* is in; empty if it is on no VLAN of OVN."""
     vlan = view.get(VLANS, subnet.spec.vlan) if subnet.spec.vlan and in_ovn(subnet.spec.provider) else None
-    return vlan.spec.provider or vlan.spec.provider_interface_name if vlan else ""
+    return vlan.network if vlan else ""
 
 
 def member_labels(subnet: Subnet, view: View) -> dict[str, str]:

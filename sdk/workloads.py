@@ -12,9 +12,12 @@ from typing import Any
 
 import msgspec
 
-from ovnloom.core.desired.values import ManagedObject
+from ovnloom.core.desired.values import ManagedObject, MapEntries
 from ovnloom.core.kube.names import ANNOTATION, LOGICAL_SWITCH, OWNER_UID
 from ovnloom.core.kube.resource import Fields, Key, Kind, Object
+from ovnloom.core.ovn.keys import RowKey
+from ovnloom.core.reading.view import View
+from ovnloom.sdk.controller import AddressLease
 from ovnloom.sdk.names import COREFILE, COREFILE_DIGEST, FRR_CONFIG, VNI
 
 __all__ = [
@@ -23,6 +26,8 @@ __all__ = [
     "Deployment",
     "Workload",
     "container_security",
+    "filter_note",
+    "filtered_by",
     "owned",
     "owner_reference",
     "rolling_update",
@@ -31,6 +36,7 @@ __all__ = [
 ]
 
 TEMPLATE_HASH = ANNOTATION + "generate-hash"
+_FILTER_NOTE = "ovnloom-filtered"
 
 
 class PodAnnotations(Fields):
@@ -197,3 +203,13 @@ def container_security(capabilities: Iterable[str] = ()) -> dict[str, object]:
         "readOnlyRootFilesystem": True,
         "capabilities": {"drop": ["ALL"], "add": added},
     }
+
+
+def filter_note(lease: AddressLease, message: str) -> MapEntries:
+    """Return this if your ACLs drop some of what the gateway with *lease* forwards. *message* says which ones, and what to do."""
+    return MapEntries(RowKey("Logical_Switch_Port", lease.port), "external_ids", {_FILTER_NOTE: message})
+
+
+def filtered_by(lease: AddressLease | None, view: View) -> str:
+    """The message of the ``filter_note`` for a gateway's Pod; empty if there is none."""
+    return view.map_entries(RowKey("Logical_Switch_Port", lease.port), "external_ids").get(_FILTER_NOTE, "") if lease else ""

@@ -80,9 +80,9 @@ class PodNetworks:
             self._running = True
             for port in self._switch.interfaces:
                 self.port_changed(port)
-            living = {pod.metadata.uid for pod in self._pods.all()}
+            existing = {pod.metadata.uid for pod in self._pods.all()}
             for undo_log in self._undo_logs.glob("*"):
-                if undo_log.stem not in living:
+                if undo_log.stem not in existing:
                     undo_log.unlink(missing_ok=True)
             await self.configs.run()
         finally:

@@ -3,12 +3,12 @@
 from __future__ import annotations
 
 import errno
-import subprocess
 from collections.abc import Iterable
 from contextlib import suppress
 from pathlib import Path
 
 from ovnloom.agent.uplink import configuration
+from ovnloom.sdk.internal.kernel import nftables
 from ovnloom.sdk.internal.kernel.rtnetlink import (
     CREATE,
     DELETE_LINK,
@@ -157,6 +157,4 @@ def _table(network: str) -> str:
 
 
 def _nft(text: str) -> None:
-    result = subprocess.run(["nft", "-f", "-"], input=text, text=True, capture_output=True, check=False)
-    if result.returncode:
-        raise OSError(errno.EIO, f"nft: {result.stderr.strip()}")
+    nftables.run("-f", "-", text=text)

@@ -117,7 +117,7 @@ def _tunnel(name: str, node: LiveObject, cluster: ClusterState) -> Stage:
                 f"{min(shared)}: delete the one whose node is gone (ovn-sbctl chassis-del), or give each node its own",
             )
     addresses = [readable(a.address) for a in node.status.addresses if a.type == "InternalIP"]
-    ends = [e.address for e in chassis.encaps]  # besides one of these, others may be of further networks
+    ends = [e.address for e in chassis.encaps]  # besides one of these, others may be of secondary networks
     if not {*ends} & {*addresses} and not _tunnels_have_own_nic(cluster):
         return _blocked(
             "tunnel",

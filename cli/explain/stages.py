@@ -48,7 +48,7 @@ AS_DESIRED, UNKNOWN, MISSING = "in OVN as desired", "unknown", "missing in OVN"
 
 @dataclass(frozen=True, slots=True)
 class InterfaceStages:
-    """How far a further interface of a Pod has got: *name* is ``net1``, *network* its provider."""
+    """How far a secondary interface of a Pod has got: *name* is ``net1``, *network* its provider."""
 
     name: str
     network: str

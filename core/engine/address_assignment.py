@@ -238,7 +238,7 @@ def collect_requests(ask: Ask) -> CollectedRequests | None:
 def _apply_candidates(request: AddressRequest, ask: Ask) -> AddressRequest | HookResult:
     """*request* with the Subnets, pools or lease that the hook ``address_candidates`` chooses; or the error of a plugin.
 
-    Plugins that do not know of further networks of pods are asked about the default one only.
+    Plugins that do not know of secondary networks of pods are asked about the default one only.
     """
     subnets = [*request.subnets]
     needs = "" if request.provider == DEFAULT_PROVIDER else "request"

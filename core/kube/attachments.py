@@ -94,7 +94,7 @@ def selected_networks(pod: Object) -> dict[str, Selection]:
 def interfaces_of(pod: Pod, config: PodConfig | None = None) -> dict[str, str]:
     """The providers of those interfaces of *pod* that have addresses, by their names: ``{"eth0": "ovn", "net1": "blue.default.ovn"}``.
 
-    *config* is its PodConfig. Without it, only those of its further interfaces are known whose provider has their name.
+    *config* is its PodConfig. Without it, only those of its secondary interfaces are known whose provider has their name.
     """
     providers = dict.fromkeys(recorded_providers(pod.metadata.annotations))
     selected = selected_networks(pod)
@@ -131,7 +131,7 @@ def is_selected(pod: Pod, provider: str) -> bool:
 
 
 def selections_of(meta: Metadata) -> list[tuple[Sequence[Selection], Sequence[str]]]:
-    """What ``_read_selections`` finds in the annotation for ``eth0``, and in that for further interfaces."""
+    """What ``_read_selections`` finds in the annotation for ``eth0``, and in that for secondary interfaces."""
     default, additional = (meta.annotations.get(key, "").strip() for key in (DEFAULT_NETWORK, NETWORKS))
     readings = [_read_selections(default, namespace, DEFAULT_NETWORK) for namespace in (MULTUS_NAMESPACE, meta.namespace)]
 

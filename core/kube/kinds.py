@@ -168,7 +168,7 @@ class SubnetSpec(msgspec.Struct, rename="camel"):
         list[str], Field('Addresses and ranges "a..b" that are never assigned.', max_entries=10_000, format=ADDRESS_OR_RANGE)
     ] = []
     protocol: Annotated[str, Field("IPv4, IPv6 or Dual; follows from cidrBlock.", allowed=("", "IPv4", "IPv6", "Dual", "Mac"))] = ""
-    provider: Annotated[str, Field("ovn, or <attachment>.<namespace>.ovn for further interfaces.")] = ""
+    provider: Annotated[str, Field("ovn, or <attachment>.<namespace>.ovn for secondary interfaces.")] = ""
     vpc: Annotated[str, Field("The Vpc it belongs to; ovn-cluster when empty.")] = ""
     vlan: str = ""
     namespaces: Annotated[list[str], Field("Namespaces whose Pods get their address here.", max_entries=10_000)] = []
@@ -251,7 +251,7 @@ class NetworkAttachmentDefinitionSpec(msgspec.Struct, rename="camel"):
 
 
 class NetworkAttachmentDefinition(Object):
-    """How the interfaces of a further network are made: the configuration of a CNI plugin."""
+    """How the interfaces of a secondary network are made: the configuration of a CNI plugin."""
 
     spec: NetworkAttachmentDefinitionSpec = msgspec.field(default_factory=NetworkAttachmentDefinitionSpec)
 

@@ -16,11 +16,11 @@ VENDOR = "kube-ovn"
 GATEWAY_ID, VPC_ID = "ovnloom-gateway", "ovnloom-vpc"  # in external_ids of a port into a physical network
 CONTROLLER = "kube-ovn-controller"
 ANNOTATION = "ovn.kubernetes.io/"
-PROVIDER = "<provider>.kubernetes.io/"  # begins annotations for a further network of a pod: net1.default.ovn.kubernetes.io/ip_address
+PROVIDER = "<provider>.kubernetes.io/"  # begins annotations for a secondary network of a pod: net1.default.ovn.kubernetes.io/ip_address
 DEFAULT_PROVIDER = "ovn"  # of the network that each pod is in; core/kube/attachments.py has those of the others
 NO_ATTACHMENT = "-"  # the provider of addresses that are for no pod's interface, and come without a MAC address
 OUTSIDE = "-"  # stands for the Vpc of Subnets that are not in OVN: their addresses may be those of any Vpc
-NETWORKS = "k8s.v1.cni.cncf.io/networks"  # on Pods: further networks
+NETWORKS = "k8s.v1.cni.cncf.io/networks"  # on Pods: secondary networks
 DEFAULT_NETWORK = "v1.multus-cni.io/default-network"  # on Pods: the one that they are in instead of the default one
 
 ALLOCATED = ANNOTATION + "allocated"
@@ -64,7 +64,7 @@ def truncate_with_hash(name: str, most: int) -> str:
 
 
 def pod_port(namespace: str, pod: str, provider: str = DEFAULT_PROVIDER) -> str:
-    """The pod's port in OVN, and its IP object: ``POD.NAMESPACE``, and in further networks ``POD.NAMESPACE.PROVIDER``."""
+    """The pod's port in OVN, and its IP object: ``POD.NAMESPACE``, and in secondary networks ``POD.NAMESPACE.PROVIDER``."""
     return truncate_with_hash(f"{pod}.{namespace}" if provider == DEFAULT_PROVIDER else f"{pod}.{namespace}.{provider}", LONGEST_NAME)
 
 

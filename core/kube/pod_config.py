@@ -50,7 +50,7 @@ class PodConfigSpec(Fields):
     node_name: str = ""
     plugin: Annotated[str, Field("The plugin that wrote this, and reads it on the node.")] = ""
     forwards: Annotated[bool, Field("The pod's ports have no port security.")] = False
-    interfaces: Annotated[tuple[ConfiguredInterface, ...], Field("Further interfaces of the pod.")] = ()
+    interfaces: Annotated[tuple[ConfiguredInterface, ...], Field("Secondary interfaces of the pod.")] = ()
     entries: Annotated[dict[str, str], Field("What the plugin tells the node, as JSON by name.")] = {}
 
 
@@ -59,7 +59,7 @@ class PodConfigStatus(Fields):
     applied: Annotated[dict[str, str], Field("A digest of each entry that is in effect in the pod.")] = {}
     error: Annotated[str, Field("Why the pod is not as the entries say.")] = ""
     refused: Annotated[dict[str, str], Field("Why an entry is not in effect, while the others are.")] = {}
-    no_carrier: Annotated[tuple[str, ...], Field("Further interfaces of the pod whose link is dead.")] = ()
+    no_carrier: Annotated[tuple[str, ...], Field("Secondary interfaces of the pod whose link is dead.")] = ()
 
 
 class PodConfig(Object):

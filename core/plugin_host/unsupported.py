@@ -67,7 +67,7 @@ class FieldRule(NamedTuple):
     |---|---|
     | ``spec.vlan`` | a field |
     | ``example.com/note`` | an annotation |
-    | ``<provider>.kubernetes.io/ip_address`` | this annotation for any further network of a pod |
+    | ``<provider>.kubernetes.io/ip_address`` | this annotation for any secondary network of a pod |
     | ``label example.com/role`` | a label |
     | ``name vpc-dns-config`` | a whole object, by its name |
 
@@ -89,7 +89,7 @@ FieldRules: TypeAlias = Mapping[Kind[Any], Mapping[str, FieldRule]]
 
 
 class _KindFields(NamedTuple):
-    """What is not supported on objects of one kind. *attached*: annotations for further networks, by what follows ``PROVIDER``."""
+    """What is not supported on objects of one kind. *attached*: annotations for secondary networks, by what follows ``PROVIDER``."""
 
     fields: list[tuple[str, Callable[[Any], object], FieldRule]]
     annotations: dict[str, FieldRule]

@@ -111,7 +111,7 @@ cni_conf:
   CNI_BIN_DIR: /opt/cni/bin  # where CNI plugins are installed
   ASK_RUNTIME: true  # also install them where containerd says it looks, and check the node; false: install-cni gets CNI_BIN_DIR only, not the node's root folder
   CNI_CONFIG_PRIORITY: "01"  # the prefix of 01-kube-ovn.conflist; the runtime uses the first file by name
-  NON_PRIMARY_CNI: false  # true: another CNI plugin creates eth0 of Pods, and ovnloom only further interfaces; the plugins loadbalancer, vpcdns and egressgateway are off
+  NON_PRIMARY_CNI: false  # true: another CNI plugin creates eth0 of Pods, and ovnloom only secondary interfaces; the plugins loadbalancer, vpcdns and egressgateway are off
 
 ## The parts
 ovn-central:

@@ -6,7 +6,7 @@ from collections.abc import Iterable, Iterator
 
 from ovnloom.plugins.acl.model import NETWORK_POLICIES, NetworkPolicy, unreadable
 from ovnloom.sdk import Contribution, Pod, View, config_of, selectors
-from ovnloom.sdk.forwarded import filter_note
+from ovnloom.sdk.workloads import filter_note
 
 
 def notes(pod: Pod, view: View, *, network_policies: bool) -> Iterator[Contribution]:

@@ -9,9 +9,9 @@ from ovnloom.plugins.egressgateway import bfd
 from ovnloom.plugins.egressgateway.decision import Setup
 from ovnloom.plugins.egressgateway.model import GATEWAY_LABEL, GATEWAY_PODS, MAX_REPLICAS, PLUGIN
 from ovnloom.sdk import CONDITIONED_NODES, AddressLease, ClusterConfig, Pod, View, older_first, tenants
-from ovnloom.sdk.forwarded import filtered_by
 from ovnloom.sdk.names import CONFIGURED_BY, EXTERNAL_SUBNET, VNI
 from ovnloom.sdk.uplinks import why_pod_is_cut_off
+from ovnloom.sdk.workloads import filtered_by
 
 MAX_PODS = 3 * MAX_REPLICAS  # with room for rollouts. Whoever may create Pods in the Namespace can make any number with the labels
 

@@ -2,34 +2,15 @@
 
 from __future__ import annotations
 
-import subprocess
 from pathlib import Path
 
 import structlog
 
+from ovnloom.sdk.kernel import ProgramError, run
+
+__all__ = ["ProgramError", "change", "read", "run", "write"]
+
 log = structlog.get_logger()
-
-TIMEOUT = 30.0  # seconds
-
-
-class ProgramError(OSError):
-    """A program exited with an error. One that hangs or is killed raises another ``OSError``.
-
-    The message has its errors, but neither its input nor its output, in which keys may be.
-    """
-
-
-def run(*words: str, stdin: str = "") -> str:
-    """What the program prints. Raises ``OSError``."""
-    try:
-        done = subprocess.run(words, input=stdin, capture_output=True, text=True, errors="replace", check=False, timeout=TIMEOUT)
-    except subprocess.TimeoutExpired:
-        raise TimeoutError(f"{' '.join(words[:3])}: no answer within {TIMEOUT:g} s") from None
-    if done.returncode < 0:
-        raise InterruptedError(f"{' '.join(words[:3])}: ended by signal {-done.returncode}")
-    if done.returncode:
-        raise ProgramError(f"{' '.join(words[:3])}: {done.stderr.strip()[:300]}")
-    return done.stdout
 
 
 def change(*words: str, stdin: str = "") -> None:

@@ -99,8 +99,8 @@ def in_failover_order(gateways: Sequence[Gateway], first: str) -> list[Gateway]:
 
 def active(gateways: Sequence[Gateway], current: str) -> str:
     """The node that is the active gateway: *current* as long as it is ready, else the first one that is ready."""
-    living = [gateway.node for gateway in gateways if gateway.ready] or [gateway.node for gateway in gateways]
-    return current if current in living else next(iter(living), "")
+    candidates = [gateway.node for gateway in gateways if gateway.ready] or [gateway.node for gateway in gateways]
+    return current if current in candidates else next(iter(candidates), "")
 
 
 def blocks_by_family(blocks: Iterable[str]) -> dict[int, str]:

@@ -28,13 +28,13 @@ from ovnloom.sdk.forwarded import (
     Rival,
     lost_in_userspace,
     rivals,
-    unchecked_endpoints,
     unserved_hosts,
     unserved_peers,
     unserved_pods,
 )
 from ovnloom.sdk.names import POD_MTU, ROUTES, USERSPACE_DATAPATH
 from ovnloom.sdk.routes import external_subnets, untranslated_note
+from ovnloom.sdk.services import unchecked_endpoints
 
 
 def limits_of(translation: Translation, view: View, cluster: ClusterConfig) -> list[str]:

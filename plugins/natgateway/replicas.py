@@ -8,9 +8,9 @@ from typing import NamedTuple
 from ovnloom.plugins.natgateway.gateways import Gateway
 from ovnloom.plugins.natgateway.model import ACTIVE_POD, GATEWAY_OF_POD
 from ovnloom.sdk import CONDITIONED_NODES, PODS, AddressLease, Pod, View, older_first
-from ovnloom.sdk.forwarded import filtered_by
 from ovnloom.sdk.names import CHASSIS
 from ovnloom.sdk.uplinks import why_pod_is_cut_off
+from ovnloom.sdk.workloads import filtered_by
 
 INDEX = "nat gateway"
 

@@ -41,8 +41,8 @@ from ovnloom.sdk import (
     net,
     recorded_ip_object,
 )
-from ovnloom.sdk.forwarded import unchecked_endpoints
 from ovnloom.sdk.names import DEFAULT_PROVIDER, LOGICAL_ROUTER, LOGICAL_SWITCH
+from ovnloom.sdk.services import unchecked_endpoints
 from ovnloom.sdk.tenants import NOT_ALLOWED
 
 OF_OTHER_PLUGIN = "Services are balanced by the CNI plugin that makes eth0 (cluster.nonPrimaryCni); for a Vpc, create a SwitchLBRule"

@@ -122,8 +122,8 @@ def _holder(subnet: str, address: str, port: str, view: View) -> str:
     if ip is None or ip.metadata.name == port:
         return ""
     namespace, name = ip.spec.namespace, ip.spec.pod_name
-    living = view.get(PODS, name, namespace) if namespace else None
-    if living:
-        return "" if living.finished or living.metadata.deletion_timestamp else f"pod {namespace}/{name}"
+    existing = view.get(PODS, name, namespace) if namespace else None
+    if existing:
+        return "" if existing.finished or existing.metadata.deletion_timestamp else f"pod {namespace}/{name}"
     of_no_pod = not namespace or ip.spec.pod_type == "Vip"
     return f"IP object {ip.metadata.name}" if of_no_pod or kept.is_kept(ip, view) else ""

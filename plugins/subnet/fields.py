@@ -21,7 +21,7 @@ WITHOUT_EFFECT = (
     *("vpc_floating_ips", "vpc_dnat_md5", "vpc_snat_md5", "lb_svc_img", "priority", "allow_live_migration"),
 )
 
-# What authors write for further networks of a pod: ``NETWORK.NAMESPACE.ovn.kubernetes.io/ip_address``.
+# What authors write for secondary networks of a pod: ``NETWORK.NAMESPACE.ovn.kubernetes.io/ip_address``.
 OF_FURTHER_NETWORKS = (
     *("mirror", "dhcp-v4-options", "dhcp-v6-options"),
     *("ingress_rate", "egress_rate", "ingress_burst", "egress_burst", "latency", "jitter", "limit", "loss"),

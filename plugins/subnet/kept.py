@@ -57,17 +57,19 @@ def _is_waiting(ip: Ip, view: View) -> bool:
         return False
     (namespace, pod), port = reservations.pod_of(ip), ip.metadata.name
     machines = pods_of_machine(namespace, pod, view)
-    living, lease = view.get(PODS, pod, namespace), view.lease(port)
-    if living and (machine_of(living.metadata) or (ip.spec.pod_type == "VirtualMachine" and view.get(VIRTUAL_MACHINES, pod, namespace))):
-        living = None  # it only has the name
-    if lease and living and living.metadata.uid == lease.uid:
+    existing, lease = view.get(PODS, pod, namespace), view.lease(port)
+    if existing and (
+        machine_of(existing.metadata) or (ip.spec.pod_type == "VirtualMachine" and view.get(VIRTUAL_MACHINES, pod, namespace))
+    ):
+        existing = None  # it only has the name
+    if lease and existing and existing.metadata.uid == lease.uid:
         return False
     if any(held.port == port for other in machines for held in view.leases(other)):  # a pod of the same run may still wait for it
         return False
     if ip.reserved:
         return True
     provider = reservations.provider_of(ip)
-    if provider != DEFAULT_PROVIDER and any(other and not is_in(other, provider, view) for other in (living, *machines)):
+    if provider != DEFAULT_PROVIDER and any(other and not is_in(other, provider, view) for other in (existing, *machines)):
         return False
     if ip.spec.pod_type == "VirtualMachine":  # without KubeVirt there is none, whatever owner a pod names
         machine = view.get(VIRTUAL_MACHINES, pod, namespace)

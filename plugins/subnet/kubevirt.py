@@ -108,7 +108,7 @@ class Instance(Object):
         return {interface.name for interface in self.spec.domain.devices.interfaces if interface.masquerade is None}
 
     def running_mac(self, pod_interface: str) -> str:
-        """The MAC address with which the running guest sends on a further interface of its pod; empty if none is reported."""
+        """The MAC address with which the running guest sends on a secondary interface of its pod; empty if none is reported."""
         for interface in self.status.interfaces:
             names = (interface.pod_interface_name, f"pod{sha256(interface.name.encode()).hexdigest()[:11]}")
             if pod_interface and pod_interface in names and interface.name in self.bridged:

@@ -1,4 +1,4 @@
-"""Further networks for the tunnels between nodes. An annotation of a Node has its address in each; ``spec.nodeNetwork`` of a Subnet names
+"""Secondary networks for the tunnels between nodes. An annotation of a Node has its address in each; ``spec.nodeNetwork`` of a Subnet names
 the one that its pods use.
 """
 

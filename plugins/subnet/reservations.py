@@ -35,7 +35,7 @@ def errors(ip: Ip, view: View) -> Iterator[str]:
         right = pod_port(namespace or "NAMESPACE", pod or "POD")
         yield f"metadata.name: {ip.metadata.name} is not <pod>.<namespace> of the pod that it is for; call it {right}"
     if not (spec.namespace and spec.pod_name) and in_ovn(f"{pod}.{namespace}"):  # pod.namespace.network.namespace.ovn
-        yield "spec.namespace, spec.podName: are missing; a reservation in a further network needs them"
+        yield "spec.namespace, spec.podName: are missing; a reservation in a secondary network needs them"
     if not spec.subnet:
         yield "spec.subnet: is missing; name the Subnet whose address is to be reserved"
         return

@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from typing import NamedTuple
 
-from ovnloom.plugins.vpc.model import PROVIDER_NETWORKS, VLANS, Vpc
+from ovnloom.plugins.vpc.model import PROVIDER_NETWORKS, Vpc
 from ovnloom.sdk import (
     CONDITIONED_NODES,
     CONFIG_MAPS,
@@ -26,6 +26,7 @@ from ovnloom.sdk import (
     shown,
 )
 from ovnloom.sdk.names import MANAGED_BY
+from ovnloom.sdk.uplinks import VLANS
 
 CONFIG_MAP_NAME = "ovn-external-gw-config"
 TYPES = ("", "centralized", "distributed")

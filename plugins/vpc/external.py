@@ -13,7 +13,7 @@ from typing import NamedTuple
 from msgspec.structs import replace
 
 from ovnloom.plugins.vpc.default_gateway import GatewayConfig, config_of, listed_nodes
-from ovnloom.plugins.vpc.model import OVN_EIPS, VLANS, VPCS, Vpc
+from ovnloom.plugins.vpc.model import OVN_EIPS, VPCS, Vpc
 from ovnloom.plugins.vpc.rows import host_routes
 from ovnloom.sdk import (
     CONDITIONED_NODES,
@@ -40,7 +40,7 @@ from ovnloom.sdk.forwarded import narrow_subnets
 from ovnloom.sdk.names import ANNOTATION, CHASSIS, NO_ATTACHMENT, in_ovn, localnet_port, report_key
 from ovnloom.sdk.ovn import derived_mac
 from ovnloom.sdk.routes import ONLY_EXTRA, untracked_at_localnet, wanted_external_subnets
-from ovnloom.sdk.uplinks import why_node_is_cut_off
+from ovnloom.sdk.uplinks import VLANS, why_node_is_cut_off
 
 GATEWAY_LABEL = ANNOTATION + "external-gw"  # "true" on the gateway nodes of external ports
 MAX_GATEWAYS = 5  # of a port: the active one, and those that may take its place

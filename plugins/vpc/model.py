@@ -178,22 +178,6 @@ VPCS: Kind[Vpc] = Kind(
 )
 
 
-class VlanSpec(Fields):
-    provider: str = ""
-    provider_interface_name: str = ""
-
-
-class Vlan(Object):
-    """The fields of a Vlan that this plugin reads. The plugin ``underlay`` defines the kind."""
-
-    spec: VlanSpec = VlanSpec()
-
-    @property
-    def network(self) -> str:
-        """The name of its ProviderNetwork."""
-        return self.spec.provider or self.spec.provider_interface_name
-
-
 class OvnEipSpec(Fields):
     external_subnet: str = ""
     type: str = ""
@@ -208,7 +192,6 @@ class OvnEip(Object):
     spec: OvnEipSpec = OvnEipSpec()
 
 
-VLANS: Kind[Vlan] = Kind("kubeovn.io", "v1", "vlans", "Vlan", Vlan, namespaced=False, optional=True)
 PROVIDER_NETWORKS: Kind[Object] = Kind("kubeovn.io", "v1", "provider-networks", "ProviderNetwork", Object, namespaced=False, optional=True)
 OVN_EIPS: Kind[OvnEip] = Kind("kubeovn.io", "v1", "ovn-eips", "OvnEip", OvnEip, namespaced=False, optional=True)
 

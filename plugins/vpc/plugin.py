@@ -9,7 +9,7 @@ from ovnloom.plugins.vpc import bfd, default_gateway, explain, external, model, 
 from ovnloom.plugins.vpc.external import ExternalPort
 from ovnloom.plugins.vpc.fields import FIELDS
 from ovnloom.plugins.vpc.ineffective import ineffective_fields, one_way_reroutes, overruled_drops
-from ovnloom.plugins.vpc.model import OVN_EIPS, PROVIDER_NETWORKS, VLANS, VPCS, Vpc
+from ovnloom.plugins.vpc.model import OVN_EIPS, PROVIDER_NETWORKS, VPCS, Vpc
 from ovnloom.plugins.vpc.settings import VpcConfig
 from ovnloom.sdk import (
     CONDITIONED_NODES,
@@ -38,6 +38,7 @@ from ovnloom.sdk import (
 )
 from ovnloom.sdk.names import in_ovn
 from ovnloom.sdk.replies import return_paths
+from ovnloom.sdk.uplinks import VLANS
 
 UNMANAGED = f"the label {model.UNMANAGED_ROUTER_LABEL} leaves it to another program; remove the label to let ovnloom manage it"
 

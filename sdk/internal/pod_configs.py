@@ -39,7 +39,7 @@ _JSON_PUNCTUATION = 12  # bytes around two names and two values
 
 @dataclass(frozen=True, slots=True)
 class ExtraInterface:
-    """A further interface of a pod, with addresses of *subnet*: ``ExtraInterface("net1", "external")``. It needs no Multus.
+    """A secondary interface of a pod, with addresses of *subnet*: ``ExtraInterface("net1", "external")``. It needs no Multus.
 
     In a Subnet of OVN, on a VLAN or not, it is a port of OVN. In any other Subnet (``spec.provider: NAME.NAMESPACE``) it is a macvlan on
     the node's device *nic*, or else on the one that has an address in the Subnet. *addresses*: exactly these, at most one of each family;
@@ -75,7 +75,7 @@ def pod_config(
     | ``plugin`` | ``self``. The pod needs the annotation ``ovnloom.io/configured-by`` with its name, from the start: in the template |
     | ``entries`` | for the hook ``pod_network``, which gets each value as JSON. The node reports on each: make one for each rule |
     | ``namespace`` | the Namespace in which the plugin runs this pod. Never take it from the pod: anybody can copy labels |
-    | ``interfaces`` | further interfaces |
+    | ``interfaces`` | secondary interfaces |
     | ``forwards`` | ``True``: the pod sends with addresses of others, so its ports get no port security |
     | ``skip_excess`` | ``True``: entries that do not fit after the earlier ones are left out, with a warning. Put the oldest first |
 

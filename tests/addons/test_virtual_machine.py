@@ -1,5 +1,5 @@
 """docs/kubevirt.md on the cluster. KubeVirt itself does not run: ``Machine`` writes its objects, under its CRDs and by the contract in
-``tests/plugins/subnet/kubevirt.py``, and calls the CNI plugin for further interfaces as Multus would.
+``tests/plugins/subnet/kubevirt.py``, and calls the CNI plugin for secondary interfaces as Multus would.
 
 The first test has a real guest, and needs the packages that ``tests/functional/kubevirt/qemu.py`` names. In the others the pod itself
 answers at the machine's addresses.

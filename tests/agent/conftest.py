@@ -110,7 +110,7 @@ class Bed:
     ) -> None:
         """What the controller publishes: the annotations, and the page of the ledger with the same in it.
 
-        *static*: the hash of the manifest, if it is a static pod's mirror. *further*: the same for further networks, by provider.
+        *static*: the hash of the manifest, if it is a static pod's mirror. *further*: the same for secondary networks, by provider.
         """
         said = POD_NOTES | notes
         if ip:

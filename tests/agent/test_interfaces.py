@@ -212,7 +212,7 @@ async def test_an_interface_whose_address_comes_from_outside(bed: Bed, netns: st
     bed.pod("alone", ip_address="", cidr="", gateway="")
     with pod_namespace(f"{bed.node.home.name}-alone") as alone:
         refused = await bed.call("add", alone, container="f" * 16, pod="alone")
-        assert "Kubernetes starts no pod without; use it for a further interface" in refused.json["msg"]
+        assert "Kubernetes starts no pod without; use it for a secondary interface" in refused.json["msg"]
 
 
 async def test_routes_of_the_network_and_of_the_pod(bed: Bed, netns: str) -> None:
@@ -255,7 +255,7 @@ async def test_an_address_that_is_pretended_makes_no_interface(bed: Bed, netns: 
 
 
 async def test_the_port_of_another_container_is_left_alone(bed: Bed, netns: str) -> None:
-    """The names of further interfaces' ports have eight letters of the container's id."""
+    """The names of secondary interfaces' ports have eight letters of the container's id."""
     bed.subnet("blue", "10.91.0.0/24,fd00:91::/64", provider=BLUE)
     bed.pod(further={BLUE: BLUE_ANNOTATIONS})
     assert (await bed.add(netns, interface="net1", provider=BLUE)).status == 200
@@ -276,7 +276,7 @@ async def test_gc_of_one_network_and_of_all(bed: Bed, netns: str) -> None:
     assert (await bed.call("gc", provider=GREEN, **{"cni.dev/valid-attachments": []})).status == 200
     assert sorted(ports(bed)) == sorted([PORT, NET1, "ovn0"])
     assert (await bed.call("gc", **{"cni.dev/valid-attachments": [container | {"ifname": "eth0"}]})).status == 200
-    assert len(ports(bed)) == 3, "a runtime need not know of further interfaces"
+    assert len(ports(bed)) == 3, "a runtime need not know of secondary interfaces"
     assert (await bed.call("gc", **{"cni.dev/valid-attachments": []})).status == 200
     assert ports(bed) == ["ovn0"]
 

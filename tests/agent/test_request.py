@@ -149,7 +149,7 @@ def test_another_plugin_asks_for_addresses(interface: str) -> None:
         ({"provider": "ovn"}, "set provider to the NetworkAttachmentDefinition's name and Namespace"),
         ({"provider": "Second"}, "provider 'Second': write it like second.default.ovn"),
         ({"provider": 5}, "provider"),
-        (MACVLAN | {"ipam": {"type": "kube-ovn"}}, "'macvlan' asks for an address, but names no further network: set ipam.provider"),
+        (MACVLAN | {"ipam": {"type": "kube-ovn"}}, "'macvlan' asks for an address, but names no secondary network: set ipam.provider"),
         (MACVLAN | {"ipam": "x"}, "ipam cannot be read"),
         ({"provider": "second.default.ovn", "deviceID": "0000:01:00.0"}, "deviceID: a pod's interface is a veth pair here"),
         ({"provider": "second.default.ovn", "vhost_user_socket_volume_name": "x"}, "vhost_user_socket_volume_name: "),

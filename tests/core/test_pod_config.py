@@ -1,4 +1,4 @@
-"""PodConfig: who gets one, its further interfaces, and the node's report."""
+"""PodConfig: who gets one, its secondary interfaces, and the node's report."""
 
 from __future__ import annotations
 

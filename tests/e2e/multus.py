@@ -1,4 +1,4 @@
-"""What a cluster needs for further interfaces. If ``$OVNLOOM_MULTUS`` names the program ``multus``, it runs on every node."""
+"""What a cluster needs for secondary interfaces. If ``$OVNLOOM_MULTUS`` names the program ``multus``, it runs on every node."""
 
 from __future__ import annotations
 

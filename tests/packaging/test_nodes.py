@@ -9,7 +9,7 @@ from pathlib import Path
 
 import pytest
 
-from ovnloom.cli import certificates, row_owners
+from ovnloom.cli import bfd_restarts, certificates, row_owners
 from ovnloom.cli.signer import hostname
 from ovnloom.sdk import pki
 from tests.packaging.box import PATH, Box, wait_for
@@ -97,8 +97,9 @@ async def test_the_node_of_a_bfd_session_or_health_check_may_report_it(central: 
     central.nb("--wait=sb", "sync")
     move("backend", two, "two")
     assert not may_report(one, "moving") and not may_report(two, "backend"), "ovn-northd does this itself now"
-    monkeypatch.setattr(row_owners, "RESTART_AFTER", (1, 1))
-    keeping = asyncio.create_task(row_owners.keep(Path(central.box.path("/tmp/run1/ovnsb_db.sock"))))
+    monkeypatch.setattr(bfd_restarts, "RESTART_AFTER", (1, 1))
+    southbound = Path(central.box.path("/tmp/run1/ovnsb_db.sock"))
+    keeping = asyncio.gather(row_owners.keep(southbound), bfd_restarts.keep(southbound))
     try:
         await asyncio.to_thread(wait_for, lambda: may_report(one, "pinned") and may_report(one, "moving") and may_report(two, "backend"))
         move("backend", one, "one")

@@ -155,7 +155,7 @@ def test_the_next_pod_takes_over(registered: Node) -> None:
     before = registered.vsctl("get", "Open_vSwitch", ".", "external_ids:system-id")
     registered.vsctl("--", "add-port", "br-int", "ovn0", "--", "set", "Interface", "ovn0", "type=internal")
     ends = ("external_ids:ovn-encap-ip=198.51.100.1\\,198.51.100.9", "external_ids:ovn-encap-ip-default=198.51.100.1")
-    registered.vsctl("set", "Open_vSwitch", ".", *ends)  # as the agent does for a further network
+    registered.vsctl("set", "Open_vSwitch", ".", *ends)  # as the agent does for a secondary network
     registered.end()
     assert registered.box.shell("pgrep -x 'ovs-vswitchd|ovn-controller'", check=False) == ""
     chassis = registered.box.run("ovn-sbctl", "--db=tcp:127.0.0.1:6642", "--bare", "--columns=name", "list", "Chassis")

@@ -1484,7 +1484,7 @@ spec:
                 description: The pod's ports have no port security.
                 type: boolean
               interfaces:
-                description: Further interfaces of the pod.
+                description: Secondary interfaces of the pod.
                 type: array
                 items:
                   type: object
@@ -1529,7 +1529,7 @@ spec:
                 additionalProperties:
                   type: string
               noCarrier:
-                description: Further interfaces of the pod whose link is dead.
+                description: Secondary interfaces of the pod whose link is dead.
                 type: array
                 items:
                   type: string
@@ -2210,7 +2210,7 @@ spec:
                 - rule: self == '' || self == 'IPv4' || self == 'IPv6' || self == 'Dual' || self == 'Mac'
                   messageExpression: '"''" + self + "'' is unknown; choose IPv4, IPv6, Dual or Mac, or leave it out"'
               provider:
-                description: ovn, or <attachment>.<namespace>.ovn for further interfaces.
+                description: ovn, or <attachment>.<namespace>.ovn for secondary interfaces.
                 type: string
               vpc:
                 description: The Vpc it belongs to; ovn-cluster when empty.

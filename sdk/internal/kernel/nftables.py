@@ -6,11 +6,10 @@ nft merges networks and normalizes rules. So to compare a ruleset, it is loaded 
 from __future__ import annotations
 
 import re
-import subprocess
 from collections.abc import Collection
 from contextlib import suppress
 
-from ovnloom.sdk.internal.kernel import netns
+from ovnloom.sdk.internal.kernel import netns, programs
 from ovnloom.sdk.internal.kernel.reconcile import PROTOCOL, Kernel
 from ovnloom.sdk.internal.kernel.rtnetlink import NETFILTER, Netlink
 
@@ -19,8 +18,7 @@ _BLOCK = re.compile(r"^\t(\w+ \S+) \{.*?^\t\}$", re.MULTILINE | re.DOTALL)
 _ELEMENTS = re.compile(r"^\t\telements = \{(.*?)\}$", re.MULTILINE | re.DOTALL)
 
 
-class NftError(OSError):
-    """nft failed. The message is its own."""
+NftError = programs.ProgramError  # nft has refused something
 
 
 class NftTables:
@@ -99,7 +97,4 @@ def _comparable(listing: str) -> dict[str, tuple[str, list[str]]]:
 
 def run(*arguments: str, text: str = "") -> str:
     """What nft prints; *text* is its standard input. Blocking. Raises ``NftError``."""
-    done = subprocess.run(["nft", *arguments], input=text, text=True, capture_output=True, check=False)
-    if done.returncode:
-        raise NftError(f"nft {' '.join(arguments)}: {done.stderr.strip()}")
-    return done.stdout
+    return programs.run("nft", *arguments, stdin=text, error_length=None)

@@ -1,4 +1,4 @@
-"""``ovnloom.sdk.internal.ovn.priorities`` of older versions. Today it is ``ovnloom.sdk.reserve_priority``."""
+"""``ovnloom.core.ovn.priorities`` of older versions. Today it is ``ovnloom.sdk.reserve_priority``."""
 
 from __future__ import annotations
 

@@ -185,7 +185,7 @@ class Cluster:
         self.ovn.run("ovs-vsctl", f"--db={self.ovn.remote('sw')}", *arguments)
 
     def plug(self, name: str, namespace: str = "default", provider: str = "") -> None:
-        """As the agent does; returns when the flows are there. *provider* is that of a further interface."""
+        """As the agent does; returns when the flows are there. *provider* is that of a secondary interface."""
         port, interface = f"{name}.{namespace}{provider and f'.{provider}'}", f"{name}{provider and '-2'}"
         self.vsctl("--may-exist", "add-port", "br-int", interface, "--", "set", "Interface", interface, f"external_ids:iface-id={port}")
         self.until(

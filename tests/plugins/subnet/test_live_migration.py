@@ -35,7 +35,7 @@ spec: {{cidrBlock: 10.30.0.0/24, provider: {BLUE}, enableDHCP: true}}
 
 
 def in_blue(*networks: str) -> dict[str, str]:
-    """The annotation of a pod whose machine has these further networks, all by one NetworkAttachmentDefinition."""
+    """The annotation of a pod whose machine has these secondary networks, all by one NetworkAttachmentDefinition."""
     return {NETWORKS: json.dumps([{"name": "blue", "namespace": "lab", "interface": kubevirt.pod_interface(one)} for one in networks])}
 
 
