@@ -39,9 +39,12 @@ def claim_holder(rule: R, rivals: Iterable[R], *, holds: Callable[[R], bool], in
 
     A rival counts only if it *insists*. One that was edited to ask for something else should not, so that two rules can swap.
     """
-    rank = not holds(rule), older_first(rule)
+
+    def rank(one: R) -> tuple[bool, Any]:
+        return not holds(one), older_first(one)
+
     others = (other for other in rivals if _identity(other) != _identity(rule))
-    return next((other for other in others if (not holds(other), older_first(other)) < rank and insists(other)), None)
+    return next((other for other in others if rank(other) < rank(rule) and insists(other)), None)
 
 
 def _identity(rule: Object) -> tuple[type, str, str]:
