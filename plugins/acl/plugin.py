@@ -8,7 +8,7 @@ from typing import Any
 
 from msgspec.structs import replace
 
-from ovnloom.plugins.acl import admin_rows, gateways, rows, security_group, switch_rows
+from ovnloom.plugins.acl import admin_rows, gateways, node_services, rows, security_group, switch_rows
 from ovnloom.plugins.acl.admin import ANPS, BANPS, CNPS, KINDS, RESOLVERS, AdminPolicy, DNSNameResolver
 from ovnloom.plugins.acl.domains import DomainLookups
 from ovnloom.plugins.acl.explain import PolicySummary
@@ -24,7 +24,6 @@ from ovnloom.sdk import (
     NAMESPACES,
     NODES,
     PODS,
-    SUBNETS,
     Cluster,
     Contribution,
     Kind,
@@ -66,7 +65,18 @@ class AclPlugin(Plugin):
 
     @hookimpl
     def resource_kinds(self) -> Iterable[Kind[Object]]:
-        return [NAMESPACES, SUBNETS, PODS, NODES, NETWORK_POLICIES, ANPS, BANPS, CNPS, RESOLVERS, SECURITY_GROUPS]
+        return [
+            NAMESPACES,
+            *node_services.kinds(self.cluster),
+            PODS,
+            NODES,
+            NETWORK_POLICIES,
+            ANPS,
+            BANPS,
+            CNPS,
+            RESOLVERS,
+            SECURITY_GROUPS,
+        ]
 
     @hookimpl
     def validate(self, obj: Object, view: View) -> Iterable[str]:

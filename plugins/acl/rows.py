@@ -6,7 +6,7 @@ import re
 from collections.abc import Iterator, Mapping
 from hashlib import sha256
 
-from ovnloom.plugins.acl import matches
+from ovnloom.plugins.acl import matches, node_services
 from ovnloom.plugins.acl.matches import DIRECTIONS, Direction
 from ovnloom.plugins.acl.model import NETWORK_POLICIES, NetworkPolicy, Rule, unreadable
 from ovnloom.sdk import Contribution, MapEntries, Node, ParentColumn, Row, RowKey, Value, View, older_first, reserve_priority
@@ -130,6 +130,8 @@ def _rule(direction: Direction, policy: NetworkPolicy, rule: Rule, view: View, v
             yield family, peer
         elif family in ports:
             yield family, f"{peer} && ({ports[family]})"
+    if direction is not INGRESS:
+        yield from node_services.matches(policy.metadata.namespace, rule, view)
 
 
 def acl(

@@ -6,6 +6,14 @@ metadata:
   name: system:ovn:acl
 rules:
 - apiGroups:
+  - ''
+  resources:
+  - services
+  verbs:
+  - get
+  - list
+  - watch
+- apiGroups:
   - networking.k8s.io
   resources:
   - networkpolicies
