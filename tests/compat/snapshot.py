@@ -96,5 +96,6 @@ def _compact(value: Any) -> str:
 
 
 if __name__ == "__main__":
+    Path(sys.argv[1]).mkdir(exist_ok=True)
     for part in (modules, sdk, commands, values, crds):
         Path(sys.argv[1], f"{part.__name__}.golden").write_text("".join(f"{line}\n" for line in part()))

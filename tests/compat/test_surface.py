@@ -17,7 +17,7 @@ from tests.compat import snapshot
 from tests.compat.surface import as_of_today
 
 HERE = Path(__file__).parent
-RELEASE = HERE / "55e9cad0"
+RELEASES = sorted(file.parent for file in HERE.glob("*/sdk.golden"))
 
 
 def split(line: str) -> tuple[str, list[str], set[str]]:
@@ -47,15 +47,18 @@ def broken(old: str, new: str | None) -> str:
 
 
 @pytest.mark.parametrize("part", ["commands", "values", "crds"])
-def test_what_users_write_is_still_taken(part: str) -> None:
-    assert not set((RELEASE / f"{part}.golden").read_text().splitlines()) - set(getattr(snapshot, part)())
+@pytest.mark.parametrize("release", RELEASES)
+def test_what_users_write_is_still_taken(release: Path, part: str) -> None:
+    assert not set((release / f"{part}.golden").read_text().splitlines()) - set(getattr(snapshot, part)())
 
 
 def test_modules_can_still_be_imported() -> None:
-    assert all(import_module(f"ovnloom.{name}") for name in (RELEASE / "modules.golden").read_text().split())
+    assert all(import_module(f"ovnloom.{name}") for release in RELEASES for name in (release / "modules.golden").read_text().split())
 
 
-@pytest.mark.parametrize(("package", "golden"), [("ovnloom.core", HERE / "surface.golden"), ("ovnloom", RELEASE / "sdk.golden")])
+@pytest.mark.parametrize(
+    ("package", "golden"), [("ovnloom.core", HERE / "surface.golden"), *(("ovnloom", release / "sdk.golden") for release in RELEASES)]
+)
 def test_what_plugins_use_is_there_and_is_used_in_the_same_way(package: str, golden: Path) -> None:
     old = golden.read_text().splitlines()
     now = {split(line)[0]: line for line in as_of_today(package, old)}
