@@ -48,12 +48,18 @@ def _vpc_without_balancing(subnet: Subnet) -> list[str]:
     return [subnet.spec.vpc] if subnet.spec.enable_lb is False and subnet.on_router and in_ovn(subnet.spec.provider) else []
 
 
+def _vpc_with_mtu(subnet: Subnet) -> list[str]:
+    return [subnet.spec.vpc] if subnet.spec.mtu > 0 and subnet.on_router else []
+
+
 def _datapath(node: Node) -> list[str]:
     return ["userspace"] if node.metadata.annotations.get(USERSPACE_DATAPATH) == "true" else []
 
 
 NODES_BY_DATAPATH = replace(NODES, indexes={**NODES.indexes, "datapath": _datapath})
-SUBNETS_BY_BALANCING = replace(SUBNETS, indexes={**SUBNETS.indexes, "without balancing, in": _vpc_without_balancing})
+SUBNETS_BY_BALANCING = replace(
+    SUBNETS, indexes={**SUBNETS.indexes, "without balancing, in": _vpc_without_balancing, "with mtu, in": _vpc_with_mtu}
+)
 
 
 class _Peering(Fields):
@@ -141,7 +147,7 @@ def narrow_subnets(vpc: str, view: View) -> list[Subnet]:
     hub = view.get(PEERED_VPCS, vpc)
     peers = (view.get(PEERED_VPCS, peering.remote_vpc) for peering in (hub.spec.vpc_peerings if hub else ()))
     names = [vpc, *(peer.metadata.name for peer in peers if peer and not peer.spec.enable_external)]
-    return [subnet for name in names for subnet in view.select(SUBNETS, "vpc", name) if subnet.spec.mtu > 0 and subnet.on_router]
+    return [subnet for name in names for subnet in view.select(SUBNETS_BY_BALANCING, "with mtu, in", name)]
 
 
 def unserved_hosts(vpc: str, view: View, cluster: ClusterConfig) -> Iterator[str]:

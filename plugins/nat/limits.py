@@ -27,6 +27,7 @@ from ovnloom.sdk.forwarded import (
     Forwarded,
     Rival,
     lost_in_userspace,
+    narrow_subnets,
     rivals,
     unserved_hosts,
     unserved_peers,
@@ -35,6 +36,8 @@ from ovnloom.sdk.forwarded import (
 from ovnloom.sdk.names import POD_MTU, ROUTES, USERSPACE_DATAPATH
 from ovnloom.sdk.routes import external_subnets, untranslated_note
 from ovnloom.sdk.services import unchecked_endpoints
+
+ETHERNET_MTU = 1500
 
 
 def limits_of(translation: Translation, view: View, cluster: ClusterConfig) -> list[str]:
@@ -68,6 +71,7 @@ def _limits(translation: Translation, view: View, cluster: ClusterConfig) -> Ite
         for address, fip in overriding_fips(translation, view, cluster).items():
             yield f"{address} leaves with the address of {kind_and_name(fip.rule)} instead"
         yield from _untranslated(translation, view, cluster) if translation.vpc != cluster.router else ()
+        yield from _large_replies(translation, view)
     yield from _shared_ports(translation, view, cluster)
     yield from _routes_of_target(translation, view)
     checked = (one.spec for one in load_balancer.balancers_of(translation) if one.annotations.get(load_balancer.HEALTH_CHECK) != "false")
@@ -106,6 +110,16 @@ def _untranslated(snat: Translation, view: View, cluster: ClusterConfig) -> Iter
         )
         served = {other.external.lease.subnet for other in alike if other and other.vpc == snat.vpc}
         yield from (untranslated_note(name) for name in others if name not in served)
+
+
+def _large_replies(snat: Translation, view: View) -> Iterator[str]:
+    """The external port has the smallest MTU of its Vpc. Its ICMP errors do not reach every Pod behind another external address."""
+    narrow = min(narrow_subnets(snat.vpc, view), key=lambda subnet: subnet.spec.mtu, default=None)
+    if narrow and narrow.spec.mtu < ETHERNET_MTU:
+        yield (
+            f"UDP replies above {narrow.spec.mtu} bytes, the mtu of Subnet {narrow.metadata.name}, may be lost if they come from a FIP or "
+            "DNAT rule of this cluster; keep them smaller, or leave out that mtu"
+        )
 
 
 def _hosts_beside_targets(translation: Translation, view: View) -> Iterator[str]:

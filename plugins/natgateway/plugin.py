@@ -54,7 +54,7 @@ from ovnloom.sdk import (
     key_of,
     net,
 )
-from ovnloom.sdk.forwarded import PEERED_VPCS
+from ovnloom.sdk.forwarded import PEERED_VPCS, SUBNETS_BY_BALANCING
 from ovnloom.sdk.names import ANNOTATION, APPLIED_SPEC, LONGEST_LABEL, NO_ATTACHMENT, truncate_with_hash
 from ovnloom.sdk.routes import ROUTED_VPCS
 from ovnloom.sdk.rules import report
@@ -78,7 +78,19 @@ class NatGatewayPlugin(Plugin):
         config_maps = replace(CONFIG_MAPS, namespace=self.cluster.namespace, render_if=lambda one: one.metadata.name in CONFIG_MAP_NAMES)
         pods = replace(PODS, indexes={**PODS.indexes, replicas.INDEX: replicas.gateway_of_pod})
         read = [NAMESPACES, CONDITIONED_NODES, NETWORK_ATTACHMENT_DEFINITIONS, workload.STATEFUL_SETS, DEPLOYMENTS, VLANS]
-        return [ROUTED_VPCS, PEERED_VPCS, SUBNETS, config_maps, QOS_POLICIES, GATEWAYS, EIPS, *RULES.values(), *read, pods, IPS]
+        return [
+            ROUTED_VPCS,
+            PEERED_VPCS,
+            SUBNETS_BY_BALANCING,
+            config_maps,
+            QOS_POLICIES,
+            GATEWAYS,
+            EIPS,
+            *RULES.values(),
+            *read,
+            pods,
+            IPS,
+        ]
 
     @hookimpl
     def validate(self, obj: Object, view: View) -> Iterable[str]:

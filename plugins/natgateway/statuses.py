@@ -14,9 +14,9 @@ from ovnloom.plugins.natgateway.gateways import DISABLED, Gateway, applied_spec,
 from ovnloom.plugins.natgateway.model import EIPS, GATEWAYS, QOS_POLICIES, READY_REASON, IptablesEIP, QoSPolicy, VpcNatGateway, addresses_in
 from ovnloom.plugins.natgateway.pod_configs import eip_entry, rule_entry
 from ovnloom.plugins.natgateway.replicas import Replica, replicas_of
-from ovnloom.plugins.natgateway.rules import IptablesSnatRule, Rule, as_status, kind_of
+from ovnloom.plugins.natgateway.rules import FIP_RULES, SNAT_RULES, IptablesSnatRule, Rule, as_status, kind_of
 from ovnloom.sdk import PODS, ClusterConfig, Invalid, Key, Kind, Problem, View, condition, config_of, key_of, net
-from ovnloom.sdk.routes import ROUTED_VPCS, external_subnets, untranslated_note
+from ovnloom.sdk.routes import ROUTED_VPCS, external_subnets, static_routes, untranslated_note
 
 
 def of_gateway(obj: VpcNatGateway, view: View, cluster: ClusterConfig) -> Mapping[str, object]:
@@ -51,8 +51,17 @@ def of_gateway(obj: VpcNatGateway, view: View, cluster: ClusterConfig) -> Mappin
     serving = sum(replica.can_serve for replica in replicas)
     reasons = "".join(f"; {replica.why_cut_off}" for replica in replicas if replica.why_cut_off)
     note = f"{serving} of {spec.replicas} replicas can serve{reasons}" if serving < spec.replicas else ""
-    note = "; ".join(filter(None, (note, *(replica.filtered_by for replica in replicas[:1]))))
+    note = "; ".join(filter(None, (note, *(replica.filtered_by for replica in replicas[:1]), _missing_snat(gateway, view))))
     return status | _readiness(GATEWAYS, key, problem or qos_error or _why_not_serving(gateway, replicas, view), view, note)
+
+
+def _missing_snat(gateway: Gateway, view: View) -> str:
+    """A note if the Vpc sends traffic to a gateway that translates no source."""
+    spec, own = gateway.spec, addresses_in(gateway.spec.lan_ip) if gateway.spec.lan_ip else ()
+    routed = spec.internal_subnets or spec.internal_cidrs or any(route.next_hop_ip in own for route in static_routes(spec.vpc, view))
+    if routed and not any(next(view.scan(kind, "gateway", gateway.name), None) for kind in (SNAT_RULES, FIP_RULES)):
+        return "Pods cannot open connections through it yet; create an IptablesEIP and an IptablesSnatRule"
+    return ""
 
 
 def _why_not_serving(gateway: Gateway, replicas: Sequence[Replica], view: View) -> Invalid | None:

@@ -50,10 +50,12 @@ class Routing:
     def without_default_route(self, own_families: Iterable[int]) -> set[tuple[str, int]]:
         """Each table and family that needs one: without a route, OVN drops a packet before policies see it.
 
-        In *own_families*, policies steer packets of the router itself, which no source route covers.
+        No Subnet's source route covers the router's own packets, which policies steer in *own_families*, or those from the networks behind
+        its routes, such as a peer's.
         """
         defaults = {(route.table, route.block.version) for route in self._by_destination if not route.block.prefix}
-        return {*((route.table, route.block.version) for route in self.hiding), *(("", family) for family in own_families)} - defaults
+        families = {*own_families, *(route.block.version for route in self._by_destination if route.block.prefix)}
+        return {*((route.table, route.block.version) for route in self.hiding), *(("", family) for family in families)} - defaults
 
     def policies(self, router: str, subnets: Sequence[Subnet]) -> Iterator[Row]:
         """The policies for *hiding*. A policy cannot ask for the route table, so the blocks of *subnets* stand for theirs."""

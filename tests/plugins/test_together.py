@@ -210,3 +210,44 @@ def test_the_last_valid_spec_survives_kubectl_replace(cluster: FakeCluster) -> N
     invalid["metadata"]["annotations"] = {APPLIED_SPEC: None}
     cluster.apply(invalid)
     assert before and cluster.rows("NAT") == before == cluster.restarted().rows("NAT")
+
+
+def test_policies_of_a_hub_see_the_packets_of_its_spoke(cluster: FakeCluster) -> None:
+    """As those of a NAT or egress gateway, and without a default route."""
+    for own, other, host, block in (("hub", "spoke", 1, "10.9.2.0/24"), ("spoke", "hub", 2, "0.0.0.0/0")):
+        peering = {"remoteVpc": other, "localConnectIP": f"169.254.0.{host}/30"}
+        cluster.apply(manifest("Vpc", own, vpcPeerings=[peering], staticRoutes=[{"cidr": block, "nextHopIP": f"169.254.0.{3 - host}"}]))
+        cluster.apply(manifest("Subnet", f"{own}-pods", vpc=own, cidrBlock=f"10.9.{host}.0/24", namespaces=[own]))
+        cluster.apply(pod("p", own, annotations={IP_ADDRESS: f"10.9.{host}.9"}))
+    reroute = {"priority": 100, "match": "ip4.src == 10.9.2.0/24", "action": "reroute", "nextHopIP": "10.9.1.9"}
+    cluster.apply(manifest("Vpc", "hub", policyRoutes=[reroute]))
+    assert "p.hub" in str(traced(cluster, "spoke/p", f"{FAR}:80").journey.outcome)
+
+
+@pytest.mark.parametrize(
+    ("pods", "port", "allowed"),
+    [
+        ({"matchLabels": {"k8s-app": "kube-dns"}}, 1053, True),
+        ({}, 1053, True),
+        ({}, 53, False),
+        ({"matchLabels": {"k8s-app": "other"}}, 1053, False),
+        ({"matchExpressions": [{"key": "canary", "operator": "DoesNotExist"}]}, 1053, False),
+    ],
+)
+def test_an_egress_rule_for_the_dns_pods_holds_in_a_custom_vpc(cluster: FakeCluster, pods: object, port: int, allowed: bool) -> None:
+    ports = [{"port": 53, "targetPort": 1053, "protocol": "TCP"}]
+    cluster.apply({"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": "kube-system"}})
+    cluster.apply(service("kube-dns", "kube-system", ports=ports, selector={"k8s-app": "kube-dns"}), pod("c", "shop"))
+    spec = {"policyTypes": ["Egress"], "egress": [{"to": [{"namespaceSelector": {}, "podSelector": pods}], "ports": [{"port": port}]}]}
+    metadata = {"name": "dns", "namespace": "shop"}
+    cluster.apply({"apiVersion": "networking.k8s.io/v1", "kind": "NetworkPolicy", "metadata": metadata, "spec": spec})
+    assert ("ip4.dst == 10.96.0.10 && (tcp.dst == 53)" in str(cluster.rows("ACL"))) == allowed
+    cluster.apply(manifest("Subnet", "shadow", vpc="blue", cidrBlock="10.96.0.0/24"))
+    assert "10.96.0.10" not in str(cluster.rows("ACL"))
+
+
+def test_a_nat_gateway_says_that_it_translates_no_source() -> None:
+    cluster = nat_gateway.serving(nat_gateway.eip("out", 7), internalSubnets=["db"])
+    assert "IptablesSnatRule" in str(cluster.get(GATEWAYS, "gw").status.conditions)
+    nat_gateway.apply(cluster, nat_gateway.snat("all", "out", "10.0.0.0/16"))
+    assert "IptablesSnatRule" not in str(cluster.get(GATEWAYS, "gw").status.conditions)

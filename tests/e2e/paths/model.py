@@ -105,12 +105,9 @@ def requests(site: Site, server: Server, way: WayIn | None, peer: Peer, client: 
         every.append(every[-1]._replace(size=LARGE[server.target.mtu]))
         if peer == Peer.ROUTED_HOST and server.target.host != Host.WORKER:
             del every[1:]  # a node that has not seen a UDP request masquerades the reply
-        if (peer, way) == (Peer.ITSELF, WayIn.GATEWAY_FIP):
-            every.pop()  # a limit in the manual that no object names: some of these lose a large reply
         if whole_address and policy != Policy.ITSELF:  # a NetworkPolicy cannot name ICMP
             every.append(Request(client, address, 0, "icmp"))
-        translated_twice = peer == Peer.TRANSLATED_POD and way in BY_NAT_GATEWAY | FLOATING
-        if translated_twice and site.userspace and warns_of_large_replies(site, server):
+        if loses_large_replies(site, server, way, peer):
             every = [request for request in every if request.size != LARGE[Mtu.USUAL]]
         for request in every:
             limit = userspace_limit(site, server, way, peer, request) if site.userspace else ""
@@ -118,12 +115,12 @@ def requests(site: Site, server: Server, way: WayIn | None, peer: Peer, client: 
                 yield request
 
 
-def warns_of_large_replies(site: Site, server: Server) -> bool:
-    """The reply to a translated client goes to an external address of the client's Vpc, where the smallest MTU applies."""
-    vpc = translated_client(site, server).vpc
-    return any(
-        "UDP packets above" in site.warnings(other) for other in site.servers if other.vpc is vpc and other.target.mtu == Mtu.SMALLER
-    )
+def loses_large_replies(site: Site, server: Server, way: WayIn | None, peer: Peer) -> bool:
+    """The reply to a translated client goes to an external address of its Vpc, where the smallest MTU applies. Its rule has to say so."""
+    if (peer, way) == (Peer.ITSELF, WayIn.GATEWAY_FIP):
+        return "UDP replies above" in site.snat_warnings(server)
+    ways = BY_NAT_GATEWAY | FLOATING if site.userspace else {WayIn.DISTRIBUTED_FIP}
+    return peer == Peer.TRANSLATED_POD and way in ways and "UDP replies above" in site.snat_warnings(translated_client(site, server))
 
 
 def userspace_limit(site: Site, server: Server, way: WayIn | None, peer: Peer, request: Request) -> str:

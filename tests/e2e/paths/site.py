@@ -28,7 +28,7 @@ def family_of(address: str) -> str:
 class Site:
     def __init__(self, cluster: Cluster, network: Network, servers: Sequence[Server]) -> None:
         self.cluster, self.network, self.servers = cluster, network, [*servers, *network.translated_clients]
-        self.userspace = not cluster.plan.machines
+        self.userspace = bool(cluster.plan.containers)
         self.with_policies = False
         self.vlans = sorted({FAR_VLAN, *(subnet.vlan for subnet in network.subnets.values() if subnet.vlan)})
         self._macs: dict[str, str] = {}
@@ -134,6 +134,15 @@ class Site:
                 said += self.cluster.api.request("GET", f"/api/v1/events?fieldSelector=involvedObject.name={name}")["items"]
             self._warnings[server.name] = "\n".join(each.get("message", "") for each in said)
         return self._warnings[server.name]
+
+    def snat_warnings(self, client: Server) -> str:
+        """What the OvnSnatRule by which it leaves says."""
+        key = f"snat/{client.name}"
+        if key not in self._warnings:
+            statuses = [rule.get("status", {}) for rule in self.cluster.api.request("GET", "/apis/kubeovn.io/v1/ovn-snat-rules")["items"]]
+            own = (status for status in statuses if {status.get("v4Eip"), status.get("v6Eip")} & set(client.outside.values()))
+            self._warnings[key] = "\n".join(condition["message"] for status in own for condition in status["conditions"])
+        return self._warnings[key]
 
     def wait_until_ready(self, objects: Iterable[Json], seconds: float = 120) -> None:
         waiting = [obj for obj in objects if obj["kind"] not in WITHOUT_READY]

@@ -149,7 +149,7 @@ def test_the_routes_of_an_author_are_not_beaten_by_those_to_gateways(world: Fake
     world.apply(vpc(), SUBNET)
     assert ways(world) == to_gateways
     world.apply(vpc(staticRoutes=[route("10.9.0.0/24", "10.1.0.9")]))
-    assert ways(world) == to_gateways | {"dst-ip 10.9.0.0/24 10.1.0.9"}
+    assert ways(world) == to_gateways | {"dst-ip 10.9.0.0/24 10.1.0.9", "dst-ip 0.0.0.0/0 10.1.0.1"}
     world.apply(vpc(staticRoutes=[route("10.9.0.0/16", "10.1.0.9")]))
     assert ways(world) == {"dst-ip 10.9.0.0/16 10.1.0.9", "dst-ip 0.0.0.0/0 10.1.0.1", "src-ip fd01::/112 fd01::1"}
     world.apply(vpc(staticRoutes=[route("0.0.0.0/0", "10.1.0.9"), route("10.1.0.0/24", "10.1.0.8") | {"policy": "policySrc"}]))
