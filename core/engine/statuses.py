@@ -2,10 +2,11 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Any
 
 import structlog
 
+from ovnloom.core.base.errors import Problem
 from ovnloom.core.desired.publish import Write
 from ovnloom.core.desired.values import AddressPool, SubnetAddresses
 from ovnloom.core.engine.conflicts import ROW_CONFLICT
@@ -54,10 +55,10 @@ class Statuses:
                 writes.append(Write("status", key, body, obj.metadata.uid))
         return writes
 
-    def _add_ready(self, wanted: dict[str, object], key: Key, obj: Object) -> None:
+    def _add_ready(self, wanted: dict[str, Any], key: Key, obj: Object) -> None:
         """Completes the status *wanted* by the condition ``Ready``, if core writes that for the kind."""
         kind = self._rendering.caches[key.resource].kind
-        if kind.ready_reason:
+        if kind.ready_reason or any(isinstance(one, Problem) for one in wanted.get("conditions", ())):
             view, ignored = self._rendering.view(), self._rendering.plugins.unsupported.ignored(obj)
             in_part = self._rendering.is_applied_in_part(key)
             errors = [*dict.fromkeys([*self._rendering.errors.get(key, ()), *view.errors_of(key)])]  # the first ones have their reasons

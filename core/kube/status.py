@@ -10,7 +10,7 @@ from typing import Any
 
 import msgspec
 
-from ovnloom.core.base.errors import Problem
+from ovnloom.core.base.errors import Level, Problem
 from ovnloom.core.kube.resource import Kind, Object
 
 MAX_EXACT = 2**53  # larger whole numbers have neighbours that are the same as floats
@@ -23,15 +23,17 @@ def condition(type: str, ok: bool, reason: str, message: str = "") -> dict[str, 
 
 
 def add_ready(wanted: dict[str, Any], kind: Kind[Any], errors: Sequence[str], warnings: Sequence[str], *, in_part: bool) -> None:
-    """Completes *wanted* by the condition ``Ready``. What a plugin says of it counts while there are no *errors*."""
-    conditions = wanted.get("conditions", ())
+    """Completes *wanted* by the condition ``Ready``. A plugin's own one, or its ``Problem`` values, count while there are no *errors*."""
+    problems = [one for one in wanted.get("conditions", ()) if isinstance(one, Problem) and one]
+    conditions = wanted["conditions"] = [one for one in wanted.get("conditions", ()) if not isinstance(one, Problem)]
+    errors, warnings = errors or [problem for problem in problems if problem.level is not Level.WARNING], [*problems, *warnings]
     others = [other for other in conditions if other["type"] != "Ready"]
     if errors:
         ready = condition("Ready", False, Problem.of(errors[0], kind.invalid_reason).reason, "; ".join(errors))
     elif len(others) < len(conditions):
         return
     else:
-        ready = condition("Ready", not in_part, IN_PART if in_part else kind.ready_reason, "; ".join(warnings))
+        ready = condition("Ready", not in_part, IN_PART if in_part else kind.ready_reason or "Applied", "; ".join(warnings))
     wanted["conditions"] = [*others, ready]
 
 
@@ -62,6 +64,8 @@ def was_good(obj: Object) -> bool:
 
 def unready(wanted: dict[str, Any], reason: str, message: str) -> None:
     """Makes *wanted* say that the object is not ready. What is applied in part goes on saying so."""
+    if wanted.get("ready") is True:
+        wanted["ready"] = False
     if "conditions" in wanted:
         wanted["conditions"] = [
             condition("Ready", False, reason, message) if c["type"] == "Ready" and c["reason"] != IN_PART else c

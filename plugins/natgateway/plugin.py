@@ -78,19 +78,8 @@ class NatGatewayPlugin(Plugin):
         config_maps = replace(CONFIG_MAPS, namespace=self.cluster.namespace, render_if=lambda one: one.metadata.name in CONFIG_MAP_NAMES)
         pods = replace(PODS, indexes={**PODS.indexes, replicas.INDEX: replicas.gateway_of_pod})
         read = [NAMESPACES, CONDITIONED_NODES, NETWORK_ATTACHMENT_DEFINITIONS, workload.STATEFUL_SETS, DEPLOYMENTS, VLANS]
-        return [
-            ROUTED_VPCS,
-            PEERED_VPCS,
-            SUBNETS_BY_BALANCING,
-            config_maps,
-            QOS_POLICIES,
-            GATEWAYS,
-            EIPS,
-            *RULES.values(),
-            *read,
-            pods,
-            IPS,
-        ]
+        networks = [ROUTED_VPCS, PEERED_VPCS, SUBNETS_BY_BALANCING]
+        return [*networks, config_maps, QOS_POLICIES, GATEWAYS, EIPS, *RULES.values(), *read, pods, IPS]
 
     @hookimpl
     def validate(self, obj: Object, view: View) -> Iterable[str]:

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from collections.abc import Iterator, Mapping, Sequence
-from typing import Any
 
 import msgspec
 
@@ -11,11 +10,11 @@ from ovnloom.plugins.natgateway import eips, qos, workload
 from ovnloom.plugins.natgateway.decision import decide
 from ovnloom.plugins.natgateway.entries import GATEWAY_ENTRY
 from ovnloom.plugins.natgateway.gateways import DISABLED, Gateway, applied_spec, resolve
-from ovnloom.plugins.natgateway.model import EIPS, GATEWAYS, QOS_POLICIES, READY_REASON, IptablesEIP, QoSPolicy, VpcNatGateway, addresses_in
+from ovnloom.plugins.natgateway.model import EIPS, GATEWAYS, QOS_POLICIES, IptablesEIP, QoSPolicy, VpcNatGateway, addresses_in
 from ovnloom.plugins.natgateway.pod_configs import eip_entry, rule_entry
 from ovnloom.plugins.natgateway.replicas import Replica, replicas_of
 from ovnloom.plugins.natgateway.rules import FIP_RULES, SNAT_RULES, IptablesSnatRule, Rule, as_status, kind_of
-from ovnloom.sdk import PODS, ClusterConfig, Invalid, Key, Kind, Problem, View, condition, config_of, key_of, net
+from ovnloom.sdk import PODS, ClusterConfig, Invalid, Key, Problem, View, Warn, config_of, key_of, net
 from ovnloom.sdk.routes import ROUTED_VPCS, external_subnets, static_routes, untranslated_note
 
 
@@ -27,7 +26,7 @@ def of_gateway(obj: VpcNatGateway, view: View, cluster: ClusterConfig) -> Mappin
         gone = {"lanIp": "", "activePod": "", "qosPolicy": "", "replicas": 0}
         waiting = Invalid("one of its Subnets is not ready; see their conditions", reason="SubnetNotReady")
         problem = Invalid("it is being deleted", reason="Deleting") if obj.metadata.deletion_timestamp else problem or waiting
-        return {**gone, **_readiness(GATEWAYS, key, problem, view)}
+        return {**gone, **_readiness(key, problem, view)}
     spec, replicas = gateway.spec, replicas_of(gateway, view)
     policy, qos_error = qos.bound_policy(obj, spec.qos_policy, view)
     kind = workload.foreign_kind(gateway, view) or workload.kind_for(gateway)
@@ -52,7 +51,7 @@ def of_gateway(obj: VpcNatGateway, view: View, cluster: ClusterConfig) -> Mappin
     reasons = "".join(f"; {replica.why_cut_off}" for replica in replicas if replica.why_cut_off)
     note = f"{serving} of {spec.replicas} replicas can serve{reasons}" if serving < spec.replicas else ""
     note = "; ".join(filter(None, (note, *(replica.filtered_by for replica in replicas[:1]), _missing_snat(gateway, view))))
-    return status | _readiness(GATEWAYS, key, problem or qos_error or _why_not_serving(gateway, replicas, view), view, note)
+    return status | _readiness(key, problem or qos_error or _why_not_serving(gateway, replicas, view), view, note)
 
 
 def _missing_snat(gateway: Gateway, view: View) -> str:
@@ -85,21 +84,21 @@ def of_eip(eip: IptablesEIP, view: View) -> Mapping[str, object]:
     status: dict[str, object] = {"nat": ",".join(eips.rules_using(eip, view))}
     if lease is None and eip.metadata.deletion_timestamp:  # others may get the address now, while a foreign finalizer keeps the object
         released = {"ip": "", "v6ip": "", "natGwDp": "", "qosPolicy": ""}
-        return status | released | _readiness(EIPS, key, Invalid("it is being deleted", reason="Deleting"), view)
+        return status | released | _readiness(key, Invalid("it is being deleted", reason="Deleting"), view)
     if lease is None:  # if its Subnet is invalid after a restart, it stays on its gateway
         problem = Invalid(f"Subnet {eips.subnet_of(eip, view)} has no address for it; see the Subnet's conditions", reason="NoAddress")
-        return {**status, "natGwDp": eip.gateway, **_readiness(EIPS, key, problem, view)}
+        return {**status, "natGwDp": eip.gateway, **_readiness(key, problem, view)}
     policy, qos_error = qos.bound_policy(eip, eip.spec.qos_policy, view)
     gateway = eips.gateway_for(eip, lease.subnet, view, refused=any(view.errors_of(key)))
     status |= {"ip": lease.addresses[0], "v6ip": lease.v6, "natGwDp": gateway, "qosPolicy": policy}
     if eip.metadata.deletion_timestamp:
-        return status | _readiness(EIPS, key, Invalid(eips.in_use_message(eip, view) or "it is being deleted", reason="InUse"), view)
+        return status | _readiness(key, Invalid(eips.in_use_message(eip, view) or "it is being deleted", reason="InUse"), view)
     if misplaced := eips.why_not_on_gateway(eip, lease.subnet, view):
-        return status | _readiness(EIPS, key, Invalid(misplaced), view)
+        return status | _readiness(key, Invalid(misplaced), view)
     with_new_status = msgspec.structs.replace(
         eip, status=msgspec.structs.replace(eip.status, ip=lease.addresses[0], v6ip=lease.v6, qos_policy=policy)
     )
-    return status | _readiness(EIPS, key, qos_error or _why_not_applied(gateway, *eip_entry(with_new_status, view), view), view)
+    return status | _readiness(key, qos_error or _why_not_applied(gateway, *eip_entry(with_new_status, view), view), view)
 
 
 def of_rule(rule: Rule, view: View, cluster: ClusterConfig) -> Mapping[str, object]:
@@ -110,7 +109,7 @@ def of_rule(rule: Rule, view: View, cluster: ClusterConfig) -> Mapping[str, obje
     elif mapping:
         problem = _why_not_applied(mapping.gateway, *rule_entry(rule, mapping), view)
     note = "; ".join(_bypasses(mapping.gateway, view, cluster)) if mapping and isinstance(rule, IptablesSnatRule) else ""
-    return {**as_status(rule, mapping), **_readiness(kind_of(rule), key_of(kind_of(rule), rule), problem, view, note)}
+    return {**as_status(rule, mapping), **_readiness(key_of(kind_of(rule), rule), problem, view, note)}
 
 
 def _bypasses(name: str, view: View, cluster: ClusterConfig) -> Iterator[str]:
@@ -133,7 +132,7 @@ def _bypasses(name: str, view: View, cluster: ClusterConfig) -> Iterator[str]:
 def of_policy(policy: QoSPolicy, view: View) -> Mapping[str, object]:
     spec = policy.spec
     if policy.metadata.deletion_timestamp:
-        return {"conditions": [condition("Ready", False, "InUse", qos.in_use_message(policy, view))]}
+        return {"conditions": [Problem(qos.in_use_message(policy, view) or "it is being deleted", reason="InUse")]}
     if any(view.errors_of(key_of(QOS_POLICIES, policy))):  # its last good rules stay, and core writes the condition
         return {}
     return {
@@ -157,12 +156,8 @@ def _why_not_applied(gateway_name: str, entry_name: str, entry: object, view: Vi
     return None
 
 
-def _readiness(kind: Kind[Any], key: Key, problem: Invalid | None, view: View, note: str = "") -> dict[str, object]:
-    if problem:
-        reason, message = Problem.of(problem, kind.invalid_reason).reason, str(problem)
-    else:
-        reason, message = READY_REASON, "; ".join(filter(None, (note, *view.warnings_of(key))))
-    return {"ready": not problem and not any(view.errors_of(key)), "conditions": [condition("Ready", not problem, reason, message)]}
+def _readiness(key: Key, problem: Invalid | None, view: View, note: str = "") -> dict[str, object]:
+    return {"ready": not problem and not any(view.errors_of(key)), "conditions": [Problem.of(problem or Warn(note))]}
 
 
 def _with_removals(wanted: Mapping[str, object], written: object) -> dict[str, object]:

@@ -42,6 +42,7 @@ from ovnloom.sdk import (
     Object,
     Plugin,
     Pod,
+    Problem,
     Subnet,
     View,
     Warn,
@@ -160,7 +161,7 @@ class UnderlayPlugin(Plugin):
                 return {
                     "subnets": [subnet.metadata.name for subnet in view.select(SUBNETS, "vlan", obj.metadata.name)],
                     "conflict": conflicting_vlan(obj, view) is not None,
-                    "conditions": [condition("Ready", False, VLANS.invalid_reason, blockers)] if blockers else [],
+                    "conditions": [Problem(blockers)],
                 }
             case Subnet():
                 port = interconnection_port(obj.spec.vpc or self.cluster.router, obj.metadata.name)

@@ -28,11 +28,11 @@ from ovnloom.sdk import (
     MapEntries,
     Object,
     Plugin,
+    Problem,
     RowKey,
     Subnet,
     View,
     Warn,
-    condition,
     hookimpl,
     key_of,
 )
@@ -133,7 +133,7 @@ class VpcPlugin(Plugin):
             "enableExternal": bool(external_subnets),
             "enableBfd": bool(external_subnets) and obj.spec.enable_bfd,
             "extraExternalSubnets": [subnet for subnet in external_subnets if subnet in obj.spec.extra_external_subnets],
-            "conditions": [condition("Ready", False, VPCS.invalid_reason, "; ".join(problems))] if problems else [],
+            "conditions": [*map(Problem, problems)],
         }
 
     @hookimpl

@@ -22,9 +22,10 @@ from ovnloom.sdk import (
     Kind,
     Object,
     Plugin,
+    Problem,
     Subnet,
     View,
-    condition,
+    Warn,
     hookimpl,
     key_of,
 )
@@ -84,8 +85,8 @@ class VpcDnsPlugin(Plugin):
         if any(view.errors_of(key_of(VPC_DNSES, obj))):  # its last good state stays, and core writes the condition
             return {"active": bool(vip), "vip": vip}
         if inactive := self._why_inactive(obj, view):
-            return {"active": False, "vip": "", "conditions": [condition("Ready", False, inactive.reason, str(inactive))]}
-        return {"active": bool(vip), "vip": vip, "conditions": [self._ready_condition(obj, view)]}
+            return {"active": False, "vip": "", "conditions": [Problem.of(inactive)]}
+        return {"active": bool(vip), "vip": vip, "conditions": [self._health(obj, view)]}
 
     @hookimpl
     def admission_warnings(self, obj: Object, view: View) -> Iterable[str]:
@@ -133,19 +134,17 @@ class VpcDnsPlugin(Plugin):
         namespaces = corefile.namespaces_of(dns.spec.vpc, view, self.cluster)
         return corefile.built_in(namespaces, self.config.cluster_domain, (API_SERVER, self.config.upstream))
 
-    def _ready_condition(self, dns: VpcDns, view: View) -> Mapping[str, object]:
-        """The condition ``Ready`` of the active server."""
+    def _health(self, dns: VpcDns, view: View) -> Problem:
+        """What is wrong with the active server; empty if nothing is."""
         if conflict := self._foreign_deployment(dns, view):
-            return condition("Ready", False, FOREIGN_DEPLOYMENT, conflict)
+            return Problem(conflict, reason=FOREIGN_DEPLOYMENT)
         if upstream_problem := self._upstream_problem(dns, view):
-            return condition("Ready", False, "NoUpstream", upstream_problem)
+            return Problem(upstream_problem, reason="NoUpstream")
         running = view.get(DEPLOYMENTS, dns.deployment_name, self.cluster.namespace) or Deployment()
         if not running.status.ready_replicas:
             cause = running.failure or f"see kubectl -n {self.cluster.namespace} describe pods -l k8s-app={dns.deployment_name}"
-            return condition("Ready", False, "NoPodReady", f"none of its Pods is ready; {cause}")
-        return condition(
-            "Ready", True, VPC_DNSES.ready_reason, "; ".join(filter(None, (running.failure, *view.warnings_of(key_of(VPC_DNSES, dns)))))
-        )
+            return Problem(f"none of its Pods is ready; {cause}", reason="NoPodReady")
+        return Warn(running.failure)
 
     def _upstream_problem(self, dns: VpcDns, view: View) -> str:
         """A message if the server's Pods do not reach the cluster's DNS, which the built-in Corefile asks for every name."""
@@ -177,8 +176,7 @@ class VpcDnsPlugin(Plugin):
                 names = corefile.namespaces_of(dns.spec.vpc, view, self.cluster)
                 namespaces = "all Namespaces" if names is None else f"these Namespaces: {', '.join(sorted(names)) or 'none'}"
                 yield f"it asks Service {self.config.upstream} for names outside the cluster, and for those of {namespaces}"
-            if message := self._ready_condition(dns, view)["message"]:
-                yield str(message)
+            yield from filter(None, dict.fromkeys((str(self._health(dns, view)), *view.warnings_of(key_of(VPC_DNSES, dns)))))
 
 
 def _addresses_of(service_key: str, subnet: Subnet, view: View) -> list[str]:

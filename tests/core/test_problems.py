@@ -3,16 +3,21 @@
 from __future__ import annotations
 
 from collections.abc import Iterable
+from dataclasses import replace
 
 import pytest
 
 from ovnloom.core.process.admission import review_change
-from ovnloom.sdk import NODES, Invalid, Kind, Level, Object, Plugin, Problem, Status, View, condition, hookimpl
+from ovnloom.sdk import NODES, Invalid, Kind, Level, Object, Plugin, Problem, Row, Status, View, condition, hookimpl
 from ovnloom.sdk.testing import FakeCluster, node
 
 
+class SiteStatus(Status):
+    ready: bool = False
+
+
 class Site(Object):
-    status: Status = Status()
+    status: SiteStatus = SiteStatus()
 
 
 SITES = Kind("example.com", "v1", "sites", "Site", Site, namespaced=False, ready_reason="Fine")
@@ -62,3 +67,40 @@ def test_a_status_follows_what_only_it_has_read() -> None:
     cluster.apply(SITE)
     cluster.apply(node())
     assert cluster.get(SITES, "a").status.conditions[0]["message"] == "1"
+
+
+@pytest.mark.parametrize("ready_reason", ["Applied", ""])
+@pytest.mark.parametrize(("level", "expected"), [(Level.WARNING, ("True", "Applied", "what")), (Level.WAITING, ("False", "Why", "what"))])
+def test_a_problem_in_the_status(ready_reason: str, level: Level, expected: tuple[str, str, str]) -> None:
+    class Reports(Plugin):
+        @hookimpl
+        def resource_kinds(self) -> list[Kind[Site]]:
+            return [replace(SITES, ready_reason=ready_reason)]
+
+        @hookimpl
+        def status(self) -> dict[str, object]:
+            return {"conditions": [Problem("what", level, "Why"), Problem("")]}
+
+    cluster = FakeCluster(Reports)
+    cluster.apply(SITE)
+    assert [(one["status"], one["reason"], one["message"]) for one in cluster.get(SITES, "a").status.conditions] == [expected]
+
+
+def test_the_field_ready_is_false_if_another_object_owns_a_row() -> None:
+    class Claims(Plugin):
+        @hookimpl
+        def resource_kinds(self) -> list[Kind[Site]]:
+            return [SITES]
+
+        @hookimpl
+        def desired_state(self, obj: Site) -> Iterable[Row]:
+            yield Row("Address_Set", {"name": "shared", "external_ids": {"site": obj.metadata.name}})
+
+        @hookimpl
+        def status(self) -> dict[str, object]:
+            return {"ready": True}
+
+    cluster = FakeCluster(Claims)
+    cluster.apply(SITE)
+    cluster.apply({**SITE, "metadata": {"name": "b"}})
+    assert [cluster.get(SITES, name).status.ready for name in "ab"] == [True, False]
