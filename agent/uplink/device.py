@@ -8,7 +8,7 @@ from contextlib import suppress
 from pathlib import Path
 
 from ovnloom.agent.uplink import configuration
-from ovnloom.sdk.internal.kernel import nftables
+from ovnloom.sdk.internal.kernel import programs
 from ovnloom.sdk.internal.kernel.rtnetlink import (
     CREATE,
     DELETE_LINK,
@@ -157,4 +157,4 @@ def _table(network: str) -> str:
 
 
 def _nft(text: str) -> None:
-    nftables.run("-f", "-", text=text)
+    programs.run("nft", "-f", "-", stdin=text)
