@@ -14,6 +14,7 @@ from typing import Literal
 
 from ovnloom.sandbox import bed, build, conformance, kernel_tests
 from ovnloom.sandbox.command import MORTAL
+from ovnloom.sandbox.guest_disk import GuestDisk, build_disk
 from ovnloom.sandbox.paths import CHECKOUT
 from ovnloom.sandbox.plan import Kernel, Plan, load_plan
 from ovnloom.sandbox.progress import Board
@@ -162,6 +163,7 @@ def run_all(plan: Plan, board: Board, *, install: bool) -> dict[str, int]:
     build.build_all(plan, board, install=install)
     build.build_for_tests(plan.cache, board)
     build.build_suite(plan.cache, board)
+    build_disk(GuestDisk(plan.cache, "debian13"), board, install=install)  # a test without a cluster boots its kernel too
     codes = {WITHOUT_CLUSTER.name: run_pytest(plan, first_attempt(plan, WITHOUT_CLUSTER))}
     codes["tests in guests"] = kernel_tests.run_tests(plan, board, [SLOWEST], kernel="debian13", install=install, whole=True)
     plan = prepare(plan, board, "e2e", install=install)

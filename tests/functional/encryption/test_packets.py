@@ -104,6 +104,7 @@ if FULL:
         first.remove()
         assert site.is_readable()
         for machine in site.machines:
+            machine.stop_wireguard()  # the chart deletes this Pod, which would make the devices again
             assert not [
                 word for word in ("-wg", "61020", "encryption", "wireguard", "cookie", "overhead", "flows") if word in machine.state()
             ]

@@ -1,7 +1,6 @@
 """A small virtual machine: QEMU with software emulation, a kernel of Debian, and BusyBox in an initramfs.
 
-It needs the packages ``qemu-system-x86``, ``busybox-static``, ``cpio`` and ``linux-image-cloud-amd64``. The kernel's package may be
-unpacked in a folder that ``$OVNLOOM_GUEST_KERNEL`` names, instead of being installed.
+It needs QEMU and the kernel that ``./loom test kernel`` installs. ``$OVNLOOM_GUEST_KERNEL`` may name the root folder of another kernel.
 """
 
 from __future__ import annotations
@@ -17,6 +16,8 @@ from contextlib import AsyncExitStack, suppress
 from pathlib import Path
 from typing import Any, NamedTuple
 
+from ovnloom.sandbox.paths import default_cache
+from ovnloom.sandbox.roots import RELEASE, kernel_root
 from tests.agent.node import sh
 from tests.functional.controller.conftest import until
 from tests.functional.kubevirt.cluster import BRIDGE, RunningPod
@@ -48,9 +49,9 @@ class Image(NamedTuple):
 
 
 def build_image(folder: Path) -> Image:
-    root = Path(os.environ.get("OVNLOOM_GUEST_KERNEL", "/"))
+    root = Path(os.environ.get("OVNLOOM_GUEST_KERNEL") or kernel_root(RELEASE).path(default_cache()))
     kernels = sorted(root.glob("boot/vmlinuz-*"))
-    assert kernels and all(map(shutil.which, (PROGRAM, "busybox", "cpio"))), __doc__
+    assert kernels and all(map(shutil.which, (PROGRAM, "busybox"))), __doc__
     files = folder / "initramfs"
     (files / "bin").mkdir(parents=True)
     shutil.copy(str(shutil.which("busybox")), files / "bin")
@@ -64,7 +65,7 @@ def build_image(folder: Path) -> Image:
         (files / name).chmod(0o755)
     names = "\n".join(str(path.relative_to(files)) for path in sorted(files.rglob("*")))
     image = Image(kernels[-1], folder / "initramfs.cpio")
-    subprocess.run(["cpio", "--quiet", "-o", "-H", "newc", "-O", image.initramfs], input=names, text=True, cwd=files, check=True)
+    subprocess.run(["busybox", "cpio", "-o", "-H", "newc", "-F", image.initramfs], input=names, text=True, cwd=files, check=True)
     return image
 
 

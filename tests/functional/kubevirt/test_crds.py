@@ -63,6 +63,8 @@ def test_each_field_that_is_read_exists(api: ApiServer, kind: Kind[Any]) -> None
     read = {field.name: filled(field.type) for field in struct.fields if field.name in ("spec", "status")}
     for network in read.get("spec", {}).get("networks", ()):
         network["multus"]["networkName"] = "blue"  # required, and not read
+    if kind is MIGRATIONS:
+        read["spec"]["receive"] = {"migrationID": "one"}  # the same
     stored = crds.create(api, merged(VALID[kind.kind], read))
     assert msgspec.convert(stored, kind.struct) == msgspec.convert({"metadata": stored["metadata"], **read}, kind.struct)
 
