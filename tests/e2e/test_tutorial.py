@@ -25,6 +25,6 @@ def test_a_new_plugin_changes_a_pod(cluster: Cluster, tmp_path: Path) -> None:
         workshop.run("Ask what would be loaded", "Bring it into a cluster", folder="closed-port")
         assert workshop.run("See it work", folder="closed-port").endswith("\nweb\nclosure.example.com/web created\nclosed\n")
     finally:
-        workshop.run("Take it off", folder="closed-port", before=UNVALIDATED_HELM)
+        workshop.run("Uninstall", folder="closed-port", before=UNVALIDATED_HELM)
     cluster.steady()
     assert "closed-port" not in cluster.northbound("--columns=external_ids", "list", "ACL")
