@@ -23,7 +23,9 @@ from ovnloom.core.ovn.keys import RowKey
 from ovnloom.core.reading.view import View
 from ovnloom.sdk.names import POD_MTU, USERSPACE_DATAPATH
 from ovnloom.sdk.routes import RoutedVpcSpec
+from ovnloom.sdk.services import unchecked_endpoints
 from ovnloom.sdk.translated import external_ports
+from ovnloom.sdk.workloads import filter_note, filtered_by
 
 __all__ = [
     "NODES_BY_DATAPATH",
@@ -31,10 +33,13 @@ __all__ = [
     "SUBNETS_BY_BALANCING",
     "Forwarded",
     "Rival",
+    "filter_note",
+    "filtered_by",
     "lost_in_userspace",
     "narrow_subnets",
     "notes",
     "rivals",
+    "unchecked_endpoints",
     "unserved_hosts",
     "unserved_peers",
     "unserved_pods",
