@@ -11,6 +11,7 @@ from typing import Annotated, Literal, NoReturn
 
 import typer
 
+from ovnloom.cni.build import TARGETS
 from ovnloom.sandbox import bed, build, checks, cluster, datacentre, release, scale_page, teardown
 from ovnloom.sandbox import bench as bench_run
 from ovnloom.sandbox import conformance as conformance_suite
@@ -140,10 +141,10 @@ def build_command(
 def release_command(
     output: Annotated[Path, typer.Option(help="An empty folder for the files.")] = Path("dist"),
     registry: Annotated[str, typer.Option(help="Where the image will be published; the chart's default.")] = release.REGISTRY,
-    arch: Annotated[list[str], typer.Option(help="An architecture to build the image for. Repeatable.")] = ["amd64", "arm64"],  # noqa: B006
+    arch: Annotated[list[str] | None, typer.Option(help="An architecture to build the image for. Repeatable. Default: all.")] = None,
 ) -> None:
     """Builds the wheel, the chart archive, the images, kubectl-ko and their checksums from the last commit."""
-    release.build(default_cache(), Board(), output.resolve(), registry, arch)
+    release.build(default_cache(), Board(), output.resolve(), registry, arch or list(TARGETS))
 
 
 @app.command(context_settings=PASS_ON)

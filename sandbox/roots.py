@@ -106,7 +106,7 @@ def mmdebstrap(root: Root, target: Path) -> list[str]:
     options = [f"--aptopt={line}" for line in host.apt_transport_options()]
     forget = ['--customize-hook=rm -f "$1"/etc/apt/apt.conf.d/99mmdebstrap'] if options else []
     if root.architecture:  # the address of a mirror may have a password
-        private = f"rm -f etc/hostname etc/resolv.conf && echo 'deb http://deb.debian.org/debian {root.release} main' >etc/apt/sources.list"
+        private = "rm -f etc/hostname etc/resolv.conf etc/apt/sources.list"
         forget += [f"--architectures={root.architecture}", f'--customize-hook=cd "$1" && {private}']
     return [
         *(["env", f"SOURCE_DATE_EPOCH={EPOCH}"] if root.architecture else []),
