@@ -71,6 +71,7 @@ def _limits(translation: Translation, view: View, cluster: ClusterConfig) -> Ite
         for address, fip in overriding_fips(translation, view, cluster).items():
             yield f"{address} leaves with the address of {kind_and_name(fip.rule)} instead"
         yield from _untranslated(translation, view, cluster) if translation.vpc != cluster.router else ()
+    if isinstance(rule, OvnSnatRule | OvnFip) and not target.switch_rules:
         yield from _large_replies(translation, view)
     yield from _shared_ports(translation, view, cluster)
     yield from _routes_of_target(translation, view)
@@ -112,9 +113,9 @@ def _untranslated(snat: Translation, view: View, cluster: ClusterConfig) -> Iter
         yield from (untranslated_note(name) for name in others if name not in served)
 
 
-def _large_replies(snat: Translation, view: View) -> Iterator[str]:
+def _large_replies(translation: Translation, view: View) -> Iterator[str]:
     """The external port has the smallest MTU of its Vpc. Its ICMP errors do not reach every Pod behind another external address."""
-    narrow = min(narrow_subnets(snat.vpc, view), key=lambda subnet: subnet.spec.mtu, default=None)
+    narrow = min(narrow_subnets(translation.vpc, view), key=lambda subnet: subnet.spec.mtu, default=None)
     if narrow and narrow.spec.mtu < ETHERNET_MTU:
         yield (
             f"UDP replies above {narrow.spec.mtu} bytes, the mtu of Subnet {narrow.metadata.name}, may be lost if they come from a FIP or "

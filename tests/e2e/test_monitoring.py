@@ -220,11 +220,12 @@ def test_every_alert_looks_at_series_that_there_are(prometheus: Prometheus) -> N
 def test_a_healthy_cluster_gives_no_alert(cluster: Cluster, prometheus: Prometheus) -> None:
     """Nor is one about to come, but for the row that ``busy`` has changed."""
 
-    def told() -> set[str]:
-        rules = [rule for group in prometheus.ask("rules")["groups"] for rule in group["rules"]]
-        return {rule["name"] for rule in rules if rule["state"] != "inactive"} - {"OvnloomDrift"}
+    def alerts() -> list[Json]:
+        return [alert["labels"] for alert in prometheus.ask("alerts")["alerts"] if alert["labels"]["alertname"] != "OvnloomDrift"]
 
-    cluster.eventually(lambda: not told(), "no alert")
+    with suppress(TooLate):
+        cluster.eventually(lambda: not alerts(), "no alert")
+    assert not alerts()
 
 
 @pytest.mark.parametrize("job", OF_KUBE_OVN)

@@ -82,17 +82,34 @@ def is_flow(case: Case) -> bool:
     return case.way == case.server.target.way_in and case.peer in CLIENTS and case.request.protocol != "icmp" and not case.request.size
 
 
+def _known_to_kube_proxy(case: Case) -> bool:
+    return case.way in (WayIn.CLUSTER_IP, WayIn.LOAD_BALANCER) and case.server.target.place not in CUSTOM_VPCS
+
+
+def _translated_by_node(site: Site, case: Case) -> bool:
+    """Whether the client is a Pod whose node has a conntrack entry of kube-proxy for it. OVN's are in other zones."""
+    if case.peer != Peer.POD or not _known_to_kube_proxy(case):
+        return False
+    request = case.request
+    flow = ("-p", request.protocol, "-s", request.client.addresses[request.family], "-d", request.address)
+    return "dport=" in site.cluster.on(request.client.machine, "conntrack", "-L", "--dst-nat", "--zone", "0", *flow)
+
+
 def _under(
     change: Callable[[], None], site: Site, cases: Sequence[Case], before: Mapping[str, str], after: Mapping[str, str]
 ) -> tuple[list[tuple[Case, str]], float]:
     """*before* and *after* have, by the name of each server, who gets what is sent to its front. Returns the faults and the delay."""
-    flows = dict(zip(site.probes.start_flows([case.request for case in cases]), cases, strict=True))
+    flows: dict[str, Case] = {}
+    fallen_back: list[Case] = []  # flows of Pods that kube-proxy took when OVN had dropped the Service
+
+    def start(some: Sequence[Case]) -> None:
+        flows.update(zip(site.probes.start_flows([case.request for case in some]), some, strict=True))
 
     def old_target(case: Case) -> str:
         """Who must stop getting the flow, if anybody."""
         drains = case.request.protocol == "tcp" and (case.way in SERVICES or (case.way, case.peer) == (WayIn.DNAT, Peer.POD))
-        is_service = case.way in (WayIn.CLUSTER_IP, WayIn.LOAD_BALANCER) and case.server.target.place not in CUSTOM_VPCS
-        kept_by_kube_proxy = (case.way in BY_NODE or (is_service and case.peer == Peer.NODE)) and not after  # kubernetes/kubernetes#141371
+        by_kube_proxy = case.way in BY_NODE or (_known_to_kube_proxy(case) and case.peer == Peer.NODE) or case in fallen_back
+        kept_by_kube_proxy = by_kube_proxy and not after  # kubernetes/kubernetes#141371
         old = before.get(case.server.name, "")
         return "" if drains or kept_by_kube_proxy or old == after.get(case.server.name) else old
 
@@ -100,15 +117,21 @@ def _under(
         return "" if not before or before[name] in receivers else "no flow before"
 
     def after_change(name: str, case: Case, receivers: Collection[str]) -> str:
+        if old_target(case) in receivers and not after and _translated_by_node(site, case):
+            fallen_back.append(case)
         if old_target(case) in receivers:
             return "the old target still gets it"
         follows = case.request.protocol == "udp" or not before
         return "the new target does not get it" if follows and after and after[name] not in receivers else ""
 
+    # A connection that kube-proxy serves before OVN has the Service cannot move to OVN, and the probe connects only once.
+    late = [case for case in cases if not before and case.request.protocol == "tcp" and _known_to_kube_proxy(case)]
+    start([case for case in cases if case not in late])
     try:
         wrong, began = _lasting(before_change, site, flows), time.time()
         change()
         site.cluster.northbound("--wait=hv", "sync")
+        start(late)
         wrong += _lasting(after_change, site, flows)
         return wrong, max(0, site.probes.last_arrival({token: old_target(case) for token, case in flows.items()}) - began)
     finally:

@@ -117,7 +117,7 @@ def requests(site: Site, server: Server, way: WayIn | None, peer: Peer, client: 
 
 def loses_large_replies(site: Site, server: Server, way: WayIn | None, peer: Peer) -> bool:
     """The reply to a translated client goes to an external address of its Vpc, where the smallest MTU applies. Its rule has to say so."""
-    if (peer, way) == (Peer.ITSELF, WayIn.GATEWAY_FIP):
+    if peer == Peer.ITSELF and way in BY_NAT_GATEWAY:
         return "UDP replies above" in site.snat_warnings(server)
     ways = BY_NAT_GATEWAY | FLOATING if site.userspace else {WayIn.DISTRIBUTED_FIP}
     return peer == Peer.TRANSLATED_POD and way in ways and "UDP replies above" in site.snat_warnings(translated_client(site, server))

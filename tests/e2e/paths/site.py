@@ -136,10 +136,11 @@ class Site:
         return self._warnings[server.name]
 
     def snat_warnings(self, client: Server) -> str:
-        """What the OvnSnatRule by which it leaves says."""
+        """What the OvnSnatRule or OvnFip by which it leaves says."""
         key = f"snat/{client.name}"
         if key not in self._warnings:
-            statuses = [rule.get("status", {}) for rule in self.cluster.api.request("GET", "/apis/kubeovn.io/v1/ovn-snat-rules")["items"]]
+            lists = (self.cluster.api.request("GET", f"/apis/kubeovn.io/v1/{resource}") for resource in ("ovn-snat-rules", "ovn-fips"))
+            statuses = [rule.get("status", {}) for rules in lists for rule in rules["items"]]
             own = (status for status in statuses if {status.get("v4Eip"), status.get("v6Eip")} & set(client.outside.values()))
             self._warnings[key] = "\n".join(condition["message"] for status in own for condition in status["conditions"])
         return self._warnings[key]
