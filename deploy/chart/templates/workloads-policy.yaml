@@ -27,7 +27,8 @@ spec:
     - {name: dns, expression: 'variables.owners == ["VpcDns"]'}
     - {name: nat, expression: 'variables.owners == ["VpcNatGateway"]'}
     - {name: egress, expression: 'variables.owners == ["VpcEgressGateway"]'}
-    - {name: deleted, expression: request.operation == "DELETE"}
+    # Before it applies a new image, the controller patches the managedFields of a workload that still has the old one.
+    - {name: noNewSpec, expression: 'request.operation == "DELETE" || request.operation == "UPDATE" && object.spec == oldObject.spec'}
     - {name: labels, expression: 'object.spec.template.metadata.?labels.orValue({})'}
     - {name: annotations, expression: 'object.spec.template.metadata.?annotations.orValue({})'}
     - {name: pod, expression: object.spec.template.spec}
@@ -44,7 +45,7 @@ spec:
 
     # What holds for all.
     - expression: >-
-        variables.deleted || (
+        variables.noNewSpec || (
         !variables.pod.?hostNetwork.orValue(false) && !variables.pod.?hostPID.orValue(false) && !variables.pod.?hostIPC.orValue(false) &&
         {{- range list "initContainers" "nodeName" "priorityClassName" "runtimeClassName" "resourceClaims" }}
         !has(variables.pod.{{ . }}) &&
@@ -52,7 +53,7 @@ spec:
         variables.pod.containers.all(c, !has(c.ports) || variables.dns && c.ports.all(port, port.?hostPort.orValue(0) == 0)))
       messageExpression: variables.what + " gets nothing of its node"
     - expression: >-
-        variables.deleted || (
+        variables.noNewSpec || (
         (variables.pod.?serviceAccountName.orValue("") == "default" && !variables.pod.?automountServiceAccountToken.orValue(true) ||
         variables.dns && variables.pod.?serviceAccountName.orValue("") == "vpc-dns") &&
         !has(object.spec.volumeClaimTemplates) && (variables.nat || !has(variables.pod.imagePullSecrets)) &&
@@ -61,7 +62,7 @@ spec:
         c.?env.orValue([]).all(variable, variables.nat && variable.name == "NODE_NAME" && variable.?valueFrom.?fieldRef.hasValue())))
       messageExpression: variables.what + " gets no Secret, and no token or volume of others"
     - expression: >-
-        variables.deleted || (
+        variables.noNewSpec || (
         (variables.evpn || variables.pod.?securityContext.?runAsNonRoot.orValue(false)) &&
         variables.pod.?securityContext.?seccompProfile.?type.orValue("") == "RuntimeDefault" &&
         !has(variables.pod.securityContext.seLinuxOptions) && !has(variables.pod.securityContext.appArmorProfile) &&
@@ -80,20 +81,20 @@ spec:
 
     # What each one has.
     - expression: >-
-        variables.deleted || !variables.dns || (object.spec.replicas <= 20 && !has(variables.pod.tolerations) &&
+        variables.noNewSpec || !variables.dns || (object.spec.replicas <= 20 && !has(variables.pod.tolerations) &&
         variables.labels.all(key, key in ["app", "k8s-app"] && variables.labels[key].startsWith("vpc-dns")) &&
         variables.annotations.all(key, key.startsWith("ovnloom.io/corefile") ||
         key in ["ovn.kubernetes.io/logical_switch", "kubectl.kubernetes.io/restartedAt"]) &&
         variables.pod.containers.all(c, !c.?readinessProbe.?httpGet.?host.hasValue() && !c.?readinessProbe.?tcpSocket.?host.hasValue()))
       message: a DNS server has at most 20 Pods, with no tolerations, and no labels, annotations and probes but its own
     - expression: >-
-        variables.deleted || !variables.nat || (object.spec.replicas <= 16 &&
+        variables.noNewSpec || !variables.nat || (object.spec.replicas <= 16 &&
         variables.labels.all(key, key in ["app", "ovn.kubernetes.io/vpc-nat-gw"]) && variables.labels.?app.orValue("") == object.metadata.name &&
         variables.pod.containers.all(c, c.image == "{{ include "ovnloom.image" . }}" && !has(c.args) && !has(c.readinessProbe) &&
         (c.?command.orValue([]) == ["sleep", "infinity"] || size(c.?command.orValue([])) > 2 && c.command[0] == "ovnloom" && c.command[1] == "speaker")))
       message: a NAT gateway has at most 16 Pods, with no labels but its own, and runs nothing but the speaker of ovnloom's image
     - expression: >-
-        variables.deleted || !variables.egress || (object.spec.replicas <= 10 &&
+        variables.noNewSpec || !variables.egress || (object.spec.replicas <= 10 &&
         variables.labels.all(key, key in ["app", "ovn.kubernetes.io/vpc-egress-gateway"]) && variables.labels.?app.orValue("") == "vpc-egress-gateway" &&
         variables.annotations.all(key, key.startsWith("ovnloom.io/") || key.endsWith(".kubernetes.io/ip_pool") ||
         key in ["ovn.kubernetes.io/logical_switch", "ovn.kubernetes.io/generate-hash", "k8s.v1.cni.cncf.io/networks", "kubectl.kubernetes.io/restartedAt"]) &&
