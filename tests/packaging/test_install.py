@@ -520,6 +520,10 @@ def test_the_controller_writes_nat_gateways_without_privileges(installed: Cluste
         assert "a NAT gateway" in installed.attempt(token, "PATCH", path, {"spec": {"template": template}}), template
     assert installed.attempt(token, "DELETE", path) == ""
 
+    before_upgrade = json.loads(json.dumps(made).replace(ours["image"], "ovnloom:older"))
+    installed.request("POST", f"{workloads}?fieldManager=ovnloom", before_upgrade)
+    assert installed.apply_workload(token, made) == installed.attempt(token, "DELETE", path) == ""
+
 
 def test_the_controller_changes_only_what_is_ours_on_pods_nodes_and_namespaces(installed: Cluster) -> None:
     token = installed.pod("controller2", "ovn", "n1")
