@@ -230,7 +230,8 @@ class PluginSet:
             if error:
                 problems.append(f"plugins: {plugin.name}: resource_kinds failed: {type(error).__name__}: {error}")
             named += kinds or ()
-            structs[plugin.name] = {kind.resource: kind.struct for kind in kinds or ()}
+            # A plugin may list a kind that it defines again, for a helper's struct. Its hooks get its own.
+            structs[plugin.name] = {kind.resource: kind.struct for kind in sorted(kinds or (), key=lambda kind: bool(kind.crd))}
         if problems:
             raise ConfigError(problems)
         try:

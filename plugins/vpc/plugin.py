@@ -36,7 +36,7 @@ from ovnloom.sdk import (
     hookimpl,
     key_of,
 )
-from ovnloom.sdk.forwarded import SUBNETS_BY_BALANCING
+from ovnloom.sdk.forwarded import PEERED_VPCS, SUBNETS_BY_BALANCING
 from ovnloom.sdk.names import in_ovn
 from ovnloom.sdk.replies import return_paths
 from ovnloom.sdk.uplinks import VLANS
@@ -58,7 +58,8 @@ class VpcPlugin(Plugin):
         vpcs = replace(VPCS, indexes={**VPCS.indexes, **ports.indexes(self.cluster)})
         eip_indexes = {"gateway": lambda eip: [eip.spec.external_subnet or self.cluster.external_subnet] if eip.spec.type == "lsp" else []}
         nodes = replace(CONDITIONED_NODES, indexes={**CONDITIONED_NODES.indexes, **node_indexes})
-        return [vpcs, SUBNETS_BY_BALANCING, config_maps, VLANS, PROVIDER_NETWORKS, replace(OVN_EIPS, indexes=eip_indexes), nodes, IPS]
+        eips = replace(OVN_EIPS, indexes=eip_indexes)
+        return [vpcs, PEERED_VPCS, SUBNETS_BY_BALANCING, config_maps, VLANS, PROVIDER_NETWORKS, eips, nodes, IPS]
 
     @hookimpl
     def validate(self, obj: Object, view: View) -> Iterable[str]:
