@@ -224,6 +224,13 @@ class UnderlayPlugin(Plugin):
         if subnet.metadata.deletion_timestamp and not view.addresses_in_use(name):
             return
         yield rows.localnet(applied, vlan)
+        for other in view.select(SUBNETS, "vlan", subnet.spec.vlan) if applied.spec.private else ():
+            if other.metadata.name != name and any(own.overlaps(block) for own in applied.blocks for block in other.blocks):
+                view.warn(
+                    f"spec.private: admits the whole CIDR, so also the Pods of Subnet {other.metadata.name}, which shares it on this Vlan; "
+                    "give each its own CIDR, or use NetworkPolicies",
+                    "NotIsolated",
+                )
         port = interconnection_port(applied.spec.vpc, name)
         if (lease := view.lease(port)) is None or lease.uid != subnet.metadata.uid:
             yield from rows.routed_to_pods(applied) if applied.routed_by_vpc else ()

@@ -251,3 +251,17 @@ def test_a_nat_gateway_says_that_it_translates_no_source() -> None:
     assert "IptablesSnatRule" in str(cluster.get(GATEWAYS, "gw").status.conditions)
     nat_gateway.apply(cluster, nat_gateway.snat("all", "out", "10.0.0.0/16"))
     assert "IptablesSnatRule" not in str(cluster.get(GATEWAYS, "gw").status.conditions)
+
+
+def test_a_private_subnet_says_who_shares_its_cidr_on_the_vlan(cluster: FakeCluster) -> None:
+    cluster.apply(*physical("mine", "10.7.0.0/24", tag=7, private=True), *physical("apart", "10.8.0.0/24", tag=7, vpc="blue"))
+    assert not told(cluster, "mine")
+    cluster.apply(*physical("theirs", "10.7.0.0/24", tag=7, vpc="blue"))
+    assert "also the Pods of Subnet theirs" in told(cluster, "mine")
+
+
+def test_a_fip_says_that_large_replies_may_be_lost(cluster: FakeCluster) -> None:
+    cluster.apply(fip())
+    assert "UDP replies" not in note(cluster, "f")
+    cluster.apply(manifest("Subnet", "narrow", vpc="blue", cidrBlock="10.9.0.0/24", mtu=1300))
+    assert "UDP replies above 1300 bytes" in note(cluster, "f")
