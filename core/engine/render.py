@@ -249,6 +249,8 @@ class Rendering:
         try:
             skipped_plugins = self._validate(key, obj, view)
             if skipped_plugins is not None and self._assign_addresses(key, obj, view):
+                if first_rendering and key.resource == SUBNETS.resource:  # it may want an address of the block that it is about to add
+                    self.marks.readers.record(key, view.reads)
                 self._ask_desired_state(key, obj, view, skipped_plugins)
             self.report.add_warnings(key, view)
         finally:

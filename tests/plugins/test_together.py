@@ -265,3 +265,10 @@ def test_a_fip_says_that_large_replies_may_be_lost(cluster: FakeCluster) -> None
     assert "UDP replies" not in note(cluster, "f")
     cluster.apply(manifest("Subnet", "narrow", vpc="blue", cidrBlock="10.9.0.0/24", mtu=1300))
     assert "UDP replies above 1300 bytes" in note(cluster, "f")
+
+
+def test_a_lost_database_gets_the_port_of_an_interconnection_back(cluster: FakeCluster) -> None:
+    cluster.apply(*physical("lab", "10.7.0.0/24", tag=7, u2oInterconnection=True))
+    before = cluster.rows("Logical_Router_Port")["ovn-cluster-lab"].columns
+    cluster.database = type(cluster.database)()
+    assert cluster.restarted().rows("Logical_Router_Port")["ovn-cluster-lab"].columns == before
