@@ -10,7 +10,7 @@ from ovnloom.core.base.errors import Problem
 from ovnloom.core.desired.publish import Write
 from ovnloom.core.desired.values import AddressPool, SubnetAddresses
 from ovnloom.core.engine.conflicts import ROW_CONFLICT
-from ovnloom.core.engine.failures import NotAsked
+from ovnloom.core.engine.failures import NotAsked, Retries
 from ovnloom.core.kube import status
 
 if TYPE_CHECKING:
@@ -26,6 +26,7 @@ log = structlog.get_logger()
 class Statuses:
     def __init__(self, store: Store, publisher: Publisher, rendering: Rendering, pending_rows: PendingRows) -> None:
         self._store, self._publisher, self._rendering, self._pending_rows = store, publisher, rendering, pending_rows
+        self._retries = Retries()
 
     def to_write(self, timestamp: str, now: float) -> list[Write]:
         """Status that differs from what the API server holds. The arguments are those of ``Engine.statuses``."""
@@ -34,15 +35,11 @@ class Statuses:
         for key in due:
             obj = self._rendering.with_valid_spec(key)
             if obj is None:
+                self._retries.forget(key)
                 continue
-            wanted: dict[str, object] = {}
-            view = self._rendering.view()
-            for outcome in self._rendering.hook_calls.call("status", key, obj, view):
-                if outcome.error and not isinstance(outcome.error, NotAsked):
-                    log.error("status.failed", plugin=outcome.plugin.name, object=str(key), exc_info=outcome.error)
-                wanted |= outcome.result or {}
-            self._rendering.marks.status_readers.record(key, view.reads)
-            self._add_ready(wanted, key, obj)
+            wanted, complete = self._ask(key, obj)
+            if complete or "conditions" in wanted or key in self._rendering.errors:  # else nobody knows whether it is ready
+                self._add_ready(wanted, key, obj)
             if key not in self._rendering.errors and (refusal := self._refusal(key)):
                 status.unready(wanted, *refusal)
             elif status.is_ready(wanted) and not (self._publisher.fields_written(key) and self._pending_rows.rows_committed(key)):
@@ -54,6 +51,20 @@ class Statuses:
                 body["metadata"] = {"resourceVersion": obj.metadata.resource_version}  # others may have written conditions meanwhile
                 writes.append(Write("status", key, body, obj.metadata.uid))
         return writes
+
+    def _ask(self, key: Key, obj: Object) -> tuple[dict[str, object], bool]:
+        """What plugins say of *obj*, and whether all have answered."""
+        wanted, view, complete = dict[str, object](), self._rendering.view(), True
+        for outcome in self._rendering.hook_calls.call("status", key, obj, view):
+            wanted, complete = wanted | dict(outcome.result or {}), complete and not outcome.error
+            if (error := outcome.error) and not isinstance(error, NotAsked):
+                log.error("status.failed", plugin=(plugin := outcome.plugin.name), object=str(key), exc_info=error)
+                message = f"plugin {plugin} failed in status: {type(error).__name__}: {error}"
+                self._rendering.report.add(key, "PluginFailed", message, retry=self._retries.next(key), plugin=plugin)
+        if complete:
+            self._retries.forget(key)
+        self._rendering.marks.status_readers.record(key, view.reads)
+        return wanted, complete
 
     def _add_ready(self, wanted: dict[str, Any], key: Key, obj: Object) -> None:
         """Completes the status *wanted* by the condition ``Ready``, if core writes that for the kind."""

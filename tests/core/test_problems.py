@@ -86,6 +86,30 @@ def test_a_problem_in_the_status(ready_reason: str, level: Level, expected: tupl
     assert [(one["status"], one["reason"], one["message"]) for one in cluster.get(SITES, "a").status.conditions] == [expected]
 
 
+def test_a_status_that_fails_is_retried_and_makes_nothing_ready() -> None:
+    answers: list[Problem | None] = [Problem("no Pod", Level.WAITING, "NoPod")]
+
+    class Fails(Plugin):
+        @hookimpl
+        def resource_kinds(self) -> list[Kind[Site]]:
+            return [replace(SITES, ready_reason="Applied")]
+
+        @hookimpl
+        def status(self) -> dict[str, object]:
+            assert answers[-1] is not None
+            return {"conditions": [answers[-1]]}
+
+    cluster = FakeCluster(Fails)
+    cluster.apply(SITE)
+    answers.append(None)
+    cluster.apply({**SITE, "metadata": {**SITE["metadata"], "labels": {"changed": "yes"}}})
+    assert cluster.get(SITES, "a").status.conditions[0]["reason"] == "NoPod"
+    assert cluster.failures[-1].reason == "PluginFailed"
+    answers.append(Problem(""))
+    cluster.elapse(60)
+    assert cluster.get(SITES, "a").status.conditions[0]["status"] == "True"
+
+
 def test_the_field_ready_is_false_if_another_object_owns_a_row() -> None:
     class Claims(Plugin):
         @hookimpl
