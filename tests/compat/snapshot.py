@@ -26,14 +26,15 @@ FOR_PEOPLE = ("description", "message", "messageExpression", "title")
 
 
 def modules() -> Iterator[str]:
-    paths = (path.relative_to(ROOT) for part in ("core", "sdk") for path in sorted((ROOT / part).rglob("[a-z]*.py")))
+    """Plugins import only these. Earlier releases promised those of core too."""
+    paths = (path.relative_to(ROOT) for path in sorted((ROOT / "sdk").rglob("[a-z]*.py")))
     return (
         ".".join(path.with_suffix("").parts) for path in paths if not {"renamed", "skeleton", "internal", "simulation"} & set(path.parts)
     )
 
 
 def sdk() -> Iterator[str]:
-    for name in (name for name in modules() if name.startswith("sdk.")):
+    for name in modules():
         module = import_module(f"ovnloom.{name}")
         for one in sorted(_offered(module)):
             yield from described(name.removesuffix(".controller"), one, getattr(module, one), values=True)

@@ -104,4 +104,4 @@ for name in sys.argv[1:]:
     for loaded in [one for one in sys.modules if one.startswith("ovnloom.sdk")]:
         del sys.modules[loaded]
 """
-    subprocess.run([sys.executable, "-c", script, *(name for name in snapshot.modules() if name.startswith("sdk."))], check=True)
+    subprocess.run([sys.executable, "-c", script, *snapshot.modules()], check=True)
