@@ -242,7 +242,7 @@ class Subnet(Object):
         return self.routed_by_vpc or (self.spec.u2o_interconnection and bool(self.spec.cidr_block))
 
     def reached_by_nodes(self, router: str) -> bool:
-        """Whether nodes have a way to its pods, and these leave by nodes: OVN routes it, in the default Vpc, which is called *router*."""
+        """Whether nodes have a route to its pods, and these leave by nodes: OVN routes it, in the default Vpc, which is called *router*."""
         return self.routed_by_vpc and in_ovn(self.spec.provider) and self.spec.vpc in ("", router)
 
 

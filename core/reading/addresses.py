@@ -58,7 +58,7 @@ class AddressReads(RouterPortReads):
     def interconnected_blocks(self, vpc: str) -> Sequence[Network]:
         """The blocks of physical networks in which the router of *vpc* has a port, but is not the gateway (``u2oInterconnection``).
 
-        Router policies for these come before the usual egresss, so a plugin with an egress of its own has to repeat that for them.
+        Router policies for these come before the usual egress paths, so a plugin with an egress of its own has to repeat that for them.
         """
         return sorted((block for subnet in self.select(SUBNETS, "interconnected", vpc) for block in subnet.blocks), key=str)
 

@@ -172,7 +172,7 @@ def _setup(gateway: VpcEgressGateway, view: View, cluster: ClusterConfig) -> Set
     if any(ours.overlaps(theirs) for ours in internal.blocks for theirs in external.blocks):
         raise Invalid(f"spec.externalSubnet: Subnet {outside} overlaps the internal Subnet {inside}; name another")
     if in_ovn(external.spec.provider) and external.spec.vpc == vpc and external.routed_by_vpc:
-        raise Invalid(f"spec.externalSubnet: Subnet {outside} leads back to the router of Vpc {vpc}; name one with a gateegress pathside")
+        raise Invalid(f"spec.externalSubnet: Subnet {outside} leads back to the router of Vpc {vpc}; name one with a gateway outside")
     for field, entries, subnet in (("spec.internalIPs", spec.internal_ips, internal), ("spec.externalIPs", spec.external_ips, external)):
         if wrong := next((entry for entry in entries if not net.contains(subnet.spec.cidr_block, entry)), ""):
             raise Invalid(f"{field}: {wrong} is not in Subnet {subnet.metadata.name} ({subnet.spec.cidr_block}); choose an address of it")

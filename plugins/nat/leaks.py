@@ -19,10 +19,10 @@ def of_vpc(vpc: str, view: View, cluster: ClusterConfig) -> Iterator[Contributio
     """The sets of sources that are not routed without NAT: all, where no route leads. OvnSnatRules add theirs."""
     for port in external_ports(vpc, view, cluster):
         if subnet := view.applied_subnet(port.subnet):
-            is_way_out = routing_of(vpc, subnet, None, view, cluster).leads_here
+            is_egress = routing_of(vpc, subnet, None, view, cluster).leads_here
             for family in (block.version for block in subnet.blocks):
                 yield (members := port.not_routed(family))
-                yield from (SetElement(members.key, "addresses", block) for block in EVERYBODY[family] if not is_way_out)
+                yield from (SetElement(members.key, "addresses", block) for block in EVERYBODY[family] if not is_egress)
 
 
 def of_rule(translation: Translation, view: View, cluster: ClusterConfig) -> Iterator[Contribution]:

@@ -32,7 +32,7 @@ class Route(NamedTuple):
     by_source: bool
 
     @property
-    def is_way_out(self) -> bool:
+    def is_egress(self) -> bool:
         """Whether it applies to every destination."""
         return self.by_source or self.block.prefix == 0
 
@@ -54,7 +54,7 @@ class Routing(NamedTuple):
         return any(route.block.prefix == 0 and route.block.version == family for route in self.here)
 
     def has_other_way_out(self, family: int) -> bool:
-        return any(route.is_way_out and route.block.version == family for route in (*self.outward, *self.inward))
+        return any(route.is_egress and route.block.version == family for route in (*self.outward, *self.inward))
 
     @property
     def leads_here(self) -> bool:
@@ -65,7 +65,7 @@ class Routing(NamedTuple):
     @property
     def private_networks(self) -> list[net.Network]:
         """What is behind the rule's external Subnet, if the Vpc routes only some networks through it. Otherwise empty."""
-        return [] if any(route.is_way_out for route in self.here) else destinations(self.here)
+        return [] if any(route.is_egress for route in self.here) else destinations(self.here)
 
     def rerouted_to(self, family: int, *, here: bool) -> list[net.Address]:
         """The next hops of the Vpc's policies that apply to every destination: in the rule's external Subnet, or all others."""
@@ -93,7 +93,7 @@ def has_gateways(vpc: str, view: View) -> bool:
 
 def destinations(routes: Sequence[Route]) -> list[net.Network]:
     """The networks that *routes* name, without default routes."""
-    return sorted({route.block for route in routes if not route.is_way_out})
+    return sorted({route.block for route in routes if not route.is_egress})
 
 
 def _valid(routes: Sequence[StaticRoute]) -> Iterator[Route]:

@@ -185,7 +185,7 @@ def _address_target(vpc: str, blocks: Sequence[str], fields: str, external: Subn
             inward, wanted = routing_of(vpc, external, None, view, cluster).inward, parse_block(text)
             routes = [route for route in inward if not route.by_source and route.block.overlaps(wanted)]
             if is_cluster_ip := any(map(wanted.overlaps, net.networks(cluster.service_cidr))):
-                routes = [route for route in routes if not route.is_way_out]
+                routes = [route for route in routes if not route.is_egress]
             if not routes:
                 fix = "use an address in one of its Subnets, or add a static route to it"
                 if is_cluster_ip:
