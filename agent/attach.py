@@ -86,7 +86,7 @@ class Attaching:
     | parameter | meaning |
     |---|---|
     | ``routes`` | returns the routes that plugins add for an attachment, by its interface's name. Raises ``CniError`` |
-    | ``mtu`` | returns the MTU of an attachment's interface; its Subnet may be unknown yet |
+    | ``mtu`` | returns the MTU of an attachment's link; its Subnet may be unknown yet |
     | ``port_ids`` | returns the ``external_ids`` that plugins set on an attachment's port |
     | ``applied`` | returns when everything that plugins want because of a port is applied to the node |
     | ``get_pod`` | reads a pod, by namespace and name, from the API server. Raises ``ApiError`` |
@@ -191,6 +191,8 @@ class Attaching:
                 await _route_first_by_source(request, attachment, namespace)
                 pod_interface = await self._attach(request, attachment, namespace, progress, undo, {})
                 await _route_by_source(request, attachment, namespace, pod_interface.all_routes)
+                if pod_interface.route_mtu:
+                    await netns.inside(namespace, lambda: veth.limit_routes(pod_interface))
             log.info("pod.attached", pod=f"{request.namespace}/{request.pod}", port=pod_interface.host, addresses=pod_interface.addresses)
             return result.added(pod_interface, request.netns, request.version)
 
@@ -335,18 +337,32 @@ class Attaching:
 
     def _interface_for(self, request: Request, attachment: PublishedAttachment) -> PodInterface:
         subnet = self._subnets.get("", attachment.annotation(LOGICAL_SWITCH))
+        mtu, route_mtu = self._mtus(request, attachment, subnet)
         return PodInterface(
             host=host_end(request.container, request.interface),
             name=request.interface,
             mac=attachment.mac,
             addresses=attachment.addresses,
             gateways=attachment.gateways,
-            mtu=self._mtu(attachment, subnet),
+            mtu=mtu,
             checksum=not self._switch.userspace,
             routes=(*routes_of(request.routes, request.interface), *self._routes(attachment, request.interface)),
             takes_advertisements=attachment.has_mac_alone or (subnet is not None and subnet.spec.enable_ipv6_ra),
             has_default_route=attachment.has_default_route(request.interface),
+            route_mtu=route_mtu,
         )
+
+    def _mtus(self, request: Request, attachment: PublishedAttachment, subnet: Subnet | None) -> tuple[int, int]:
+        """Of the device and of its routes. On a VLAN with a router of OVN, a pod receives what hosts send, and sends what tunnels carry.
+
+        A guest and a gateway have routes of their own, so the device that leads them into the Vpc has the smaller MTU.
+        """
+        link, meta = self._mtu(attachment, subnet), attachment.pod.metadata
+        if not subnet or subnet.spec.mtu or not subnet.on_router or link <= self._host.mtu:
+            return link, 0
+        if machine_of(meta) or (CONFIGURED_BY in meta.annotations and request.interface == INTERFACE):
+            return self._host.mtu, 0
+        return link, self._host.mtu
 
     async def _check_neighbours(self, attachment: PublishedAttachment) -> None:
         """Raises ``CniError`` if a host on the VLAN of *attachment* has one of its addresses, or its gateway does not answer."""

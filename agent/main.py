@@ -292,12 +292,10 @@ class Agent:
         return tuple(routes.values())
 
     def _mtu(self, attachment: PublishedAttachment, subnet: Subnet | None) -> int:
-        """That of the Subnet. If it has none: that of the node's NIC, where all that the pod sends there leaves by it; else what tunnels
-        carry.
-        """
+        """That of the Subnet. If it has none: on a VLAN that of the node's NIC, else what tunnels carry."""
         if subnet and subnet.spec.mtu:
             return subnet.spec.mtu
-        network = attachment.annotation(PROVIDER_NETWORK) if subnet and not subnet.on_router else ""
+        network = attachment.annotation(PROVIDER_NETWORK) if subnet else ""
         return (self._mtu_in(network) if network else 0) or self.host.mtu
 
     def _mtu_in(self, network: str) -> int:

@@ -29,7 +29,8 @@ class PodInterface:
 
     *has_default_route*: the default route leads through the gateways. *routes* are extra routes. One of them may replace the default route.
     *takes_advertisements*: the Subnet's router sends router advertisements, and the pod may learn from them. *checksum*: whether
-    transmit checksums are offloaded; ``None``: as the device has it.
+    transmit checksums are offloaded; ``None``: as the device has it. *route_mtu*: the largest packet that the pod may send, if that is
+    less than the *mtu* that it receives.
     """
 
     host: str
@@ -42,6 +43,7 @@ class PodInterface:
     routes: tuple[Route, ...] = ()
     takes_advertisements: bool = False
     has_default_route: bool = True
+    route_mtu: int = 0
 
     @property
     def all_routes(self) -> tuple[Route, ...]:
@@ -93,6 +95,15 @@ def configure(interface: PodInterface) -> None:
         kernel.add_routes({route.key: with_hops(route) for route in interface.all_routes if route.table == MAIN_TABLE})
     with suppress(OSError), Kernel(PROTOCOL) as kernel:  # the pod starts without these
         kernel.add_routes({route.key: with_hops(route) for route in interface.all_routes if route.table != MAIN_TABLE})
+
+
+def limit_routes(interface: PodInterface) -> None:
+    """Gives all routes of *interface* its *route_mtu*, also those of its addresses. Runs in the pod's namespace."""
+    with Kernel(PROTOCOL) as kernel:
+        for held in kernel.routes():
+            if [hop.link for hop in held.route.hops] == [interface.name] and held.route.destination != "fe80::/64":
+                with kernel.attempt(f"route to {held.route.destination} in the pod"):
+                    kernel.netlink.write(NEW_ROUTE, held.with_mtu(interface.route_mtu), CREATE | REPLACE)
 
 
 def remove_default_routes(versions: Iterable[int]) -> None:

@@ -98,7 +98,7 @@ def power_on(plan: Plan, node: str) -> None:
     """Starts the guest and plugs its NICs in. Its taps go with its process."""
     guest, lan = guest_of(plan, node), plan.space("lan")
     guest.start(hardware(plan, node))
-    network.ip(lan, *(f"link set {node}-{switch} mtu {size} master {switch} up" for switch, size in network.mtu(plan).items()))
+    network.ip(lan, *(f"link set {node}-{switch} master {switch} up" for switch in network.NIC))
     network.ip(lan, f"link set {node}-{DATACENTRE} netns {plan.space('switch')} name {node} up")
     guest.connect()
 
@@ -116,7 +116,7 @@ def network_files(plan: Plan, node: str) -> dict[str, str]:
         eth0 += ["[Address]", f"Address={plan.management(number)[family]}/{length}", "DuplicateAddressDetection=none"]
         eth0 += ["[Route]", f"Gateway={plan.management(GATEWAY)[family]}"]
         eth0 += ["[Route]", f"Destination={ALL_VLANS[family]}", f"Gateway={plan.management(ROUTER)[family]}"]
-    eth1 = ["[Match]", "Name=eth1", "[Link]", f"MTUBytes={network.mtu(plan)['tun']}", "[Network]", "IPv6AcceptRA=no"]
+    eth1 = ["[Match]", "Name=eth1", "[Network]", "IPv6AcceptRA=no"]
     eth1.append(f"Address={network.tunnel_address(plan, node)}")
     return {f"/etc/systemd/network/10-{nic}.network": "\n".join(lines) + "\n" for nic, lines in (("eth0", eth0), ("eth1", eth1))}
 

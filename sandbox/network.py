@@ -1,7 +1,7 @@
 """The wires: namespace `lan` with two switches and the gateway, namespace `out` for a host of the outside, three NICs per node.
 
-eth0 is management (1500 bytes): node address, default route, kubelet, API. eth1 is the tunnel's, so large that pods get 1500. eth2 has no
-address and leads to the switch of the data centre (``datacentre.py``).
+eth0 is management: node address, default route, kubelet, API. eth1 carries the tunnels. eth2 has no address and leads to the switch of
+the data centre (``datacentre.py``). All have Ethernet's usual MTU, so Pods get less than the hosts outside.
 Nothing is made in the host's own namespace. Transmit checksums are off on every wire: a userspace datapath sends what it gets.
 """
 
@@ -17,11 +17,6 @@ LENGTH, LENGTH6 = 24, 64
 def ip(space: str, *lines: str) -> None:
     """Runs *lines* of iproute2 in the namespace *space*, as one batch. Raises ``CommandFailed`` at the first that fails."""
     run(["ip", "-n", space, "-batch", "-"], stdin="\n".join(lines) + "\n")
-
-
-def mtu(plan: Plan) -> dict[str, int]:
-    """Of each switch. The tunnels' own headers take 100 bytes, or 120 with IPv6."""
-    return {"mgmt": 1500, "tun": 1600 if "4" in plan.versions else 1620}
 
 
 def checksum_off(space: str, *devices: str) -> None:
@@ -59,11 +54,10 @@ def make_lan(plan: Plan) -> None:
     for space in (lan, out):
         make_space(space)
     make_space(plan.space("switch"), "net.ipv6.conf.default.disable_ipv6=1")  # its ports are no hosts
-    sizes = mtu(plan)
     for switch in NIC:
-        ip(lan, f"link add {switch} mtu {max(sizes.values())} type bridge mcast_snooping 0", f"link set {switch} up")
+        ip(lan, f"link add {switch} type bridge mcast_snooping 0", f"link set {switch} up")
     ip(lan, *address_lines(plan, "mgmt", *plan.management(GATEWAY)))
-    ip(lan, f"link add out mtu {sizes['mgmt']} type veth peer name eth0 netns {out}", "link set out master mgmt up")
+    ip(lan, f"link add out type veth peer name eth0 netns {out}", "link set out master mgmt up")
     ip(out, "link set eth0 up", *address_lines(plan, "eth0", *plan.management(OUTSIDE)))
     checksum_off(lan, *NIC, "out")
     checksum_off(out, "eth0")
@@ -74,9 +68,9 @@ def make_lan(plan: Plan) -> None:
 def wire_beside(plan: Plan) -> None:
     """Joins both switches to those of the other cluster. The wires go with this cluster's namespace."""
     lan, other = plan.space("lan"), f"{plan.options.beside}-lan"
-    for switch, size in mtu(plan).items():
+    for switch in NIC:
         wire = f"beside-{switch}"
-        ip(lan, f"link add {wire} mtu {size} type veth peer name {wire} mtu {size} netns {other}")
+        ip(lan, f"link add {wire} type veth peer name {wire} netns {other}")
         for space in (lan, other):
             ip(space, f"link set {wire} master {switch} up")
             checksum_off(space, wire)
@@ -93,8 +87,8 @@ def make_nics(plan: Plan, node: str) -> None:
     space, lan, number = plan.space(node), plan.space("lan"), number_of(node)
     make_space(space, *forwarding(plan))
     for switch, nic in NIC.items():
-        peer, size = f"{node}-{switch}", mtu(plan)[switch]
-        ip(space, f"link add {nic} mtu {size} type veth peer name {peer} mtu {size} netns {lan}")
+        peer = f"{node}-{switch}"
+        ip(space, f"link add {nic} type veth peer name {peer} netns {lan}")
         ip(lan, f"link set {peer} master {switch} up")
         checksum_off(lan, peer)
         checksum_off(space, nic)

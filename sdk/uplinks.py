@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterable
 from contextlib import suppress
 from typing import Any, NamedTuple
 
@@ -12,7 +13,7 @@ from ovnloom.core.kube.names import CHASSIS, in_ovn
 from ovnloom.core.kube.pod_config import POD_CONFIGS
 from ovnloom.core.kube.resource import Fields, Kind, Object
 from ovnloom.core.reading.view import View
-from ovnloom.sdk.names import NIC, report_key
+from ovnloom.sdk.names import NIC, POD_MTU, report_key
 
 __all__ = [
     "DEFAULT_ROUTE",
@@ -21,12 +22,14 @@ __all__ = [
     "external_link",
     "has_lost_default_route",
     "member_labels",
+    "mtu_options",
     "provider_network",
     "why_node_is_cut_off",
     "why_pod_is_cut_off",
 ]
 
 DEFAULT_ROUTE = "default-route"  # the annotation ``no_carrier`` of a node has this value if its default route uses that NIC, else "true"
+_ETHERNET_MTU = 1500
 _PLAIN_MACVLAN = {"cniVersion", "name", "type", "master", "mode", "ipam"}  # the keys of a CNI configuration that the agent can follow
 
 
@@ -58,6 +61,27 @@ def member_labels(subnet: Subnet, view: View) -> dict[str, str]:
     """The labels of the nodes on which a Pod can be in *subnet*. A node keeps them while its NIC has no carrier."""
     network = provider_network(subnet, view)
     return {report_key(network, "ready"): "true"} if network else {}
+
+
+def mtu_options(port: str, network: str, nodes: Iterable[Node], *, link: int = 0, narrowest: int = 0) -> dict[str, str]:
+    """Options for a router's *port* in the ProviderNetwork *network*, by which it answers packets that would not fit with an ICMP error.
+
+    Its two sides have the MTUs of the Pods and of the NICs of *nodes*. *link* is the Subnet's own. *narrowest* is the smallest ``mtu``
+    of a Subnet behind the port, if the errors of that Subnet's own port would not reach the sender.
+    """
+    metas = [node.metadata for node in nodes]
+    pods = min(_sizes(meta.annotations.get(POD_MTU, "") for meta in metas), default=0)
+    outside = _sizes([str(link), *(meta.labels.get(report_key(network, "mtu"), "") for meta in metas)])
+    inside = min(filter(None, (pods, narrowest)), default=0)
+    if outside and min(outside) < pods:
+        return {"gateway_mtu": str(min(inside, *outside))}
+    if 0 < inside < max(outside, default=_ETHERNET_MTU):  # the ends of TCP agree on a size, and what leaves fits
+        return {"gateway_mtu": str(inside), "gateway_mtu_bypass": f'tcp || outport == "{port}"'}
+    return {}
+
+
+def _sizes(texts: Iterable[str]) -> list[int]:
+    return [int(text) for text in texts if text.isdecimal() and len(text) < 6 and int(text)]
 
 
 def why_node_is_cut_off(node: Node, network: str) -> str:

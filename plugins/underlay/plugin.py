@@ -37,12 +37,14 @@ from ovnloom.sdk import (
     Key,
     Kind,
     ManagedObject,
+    MapEntries,
     Node,
     NotYet,
     Object,
     Plugin,
     Pod,
     Problem,
+    RowKey,
     Subnet,
     View,
     Warn,
@@ -66,7 +68,7 @@ from ovnloom.sdk.names import (
     interconnection_port,
 )
 from ovnloom.sdk.replies import return_paths
-from ovnloom.sdk.uplinks import why_node_is_cut_off
+from ovnloom.sdk.uplinks import mtu_options, why_node_is_cut_off
 
 MAX_NAMES_SHOWN = 3  # objects in a message
 
@@ -234,6 +236,7 @@ class UnderlayPlugin(Plugin):
         port = interconnection_port(applied.spec.vpc, name)
         if (lease := view.lease(port)) is None or lease.uid != subnet.metadata.uid:
             yield from rows.routed_to_pods(applied) if applied.routed_by_vpc else ()
+            yield from _mtu_check(applied, vlan, view) if applied.routed_by_vpc and not applied.spec.mtu else ()  # else: plugin subnet
             return
         ip = view.get(IPS, port)
         lease = replace_struct(lease, mac=router_mac(port, ip.spec.mac_address if ip else ""))
@@ -241,6 +244,7 @@ class UnderlayPlugin(Plugin):
         yield ip_object(lease, pod=port, namespace="default", node="", owners=(owner,))
         interconnection = rows.Interconnection(applied, view.subnet_ports(applied), lease, applied.spec.vpc == self.cluster.router)
         yield from interconnection.router_port()
+        yield from _mtu_check(applied, vlan, view)
         yield from rows.routed_to_pods(applied, lease.mac)
         # The router of another Vpc is only on the nodes of its pods, so the chosen node might not have it.
         nodes = view.list(CONDITIONED_NODES) if interconnection.in_default_vpc else ()
@@ -371,3 +375,10 @@ def _deletion_blockers(obj: Object, view: View, *, assume_deleted: bool = False)
         more = f" and {len(dependents) - MAX_NAMES_SHOWN} more" if len(dependents) > MAX_NAMES_SHOWN else ""
         listed = ", ".join(dependents[:MAX_NAMES_SHOWN])
         yield f"{type(obj).__name__} {obj.metadata.name} is used by {dependent_kind} {listed}{more}; delete that first"
+
+
+def _mtu_check(subnet: Subnet, vlan: Vlan, view: View) -> Iterator[MapEntries]:
+    """The router's port in *subnet* joins the VLAN and the tunnels, which seldom have the same MTU."""
+    port = view.subnet_ports(subnet)[0]
+    if options := mtu_options(port, vlan.network, view.list(NODES), link=subnet.spec.mtu):
+        yield MapEntries(RowKey("Logical_Router_Port", port), "options", options)

@@ -40,11 +40,10 @@ from ovnloom.sdk.forwarded import narrow_subnets
 from ovnloom.sdk.names import ANNOTATION, CHASSIS, NO_ATTACHMENT, in_ovn, localnet_port, report_key
 from ovnloom.sdk.ovn import derived_mac
 from ovnloom.sdk.routes import ONLY_EXTRA, untracked_at_localnet, wanted_external_subnets
-from ovnloom.sdk.uplinks import VLANS, why_node_is_cut_off
+from ovnloom.sdk.uplinks import VLANS, mtu_options, why_node_is_cut_off
 
 GATEWAY_LABEL = ANNOTATION + "external-gw"  # "true" on the gateway nodes of external ports
 MAX_GATEWAYS = 5  # of a port: the active one, and those that may take its place
-ETHERNET_MTU = 1500
 
 TOO_BIG = {4: "icmp4.type == 3 && icmp4.code == 4", 6: "icmp6.type == 2"}
 TOO_BIG_ROUTED = reserve_priority("Logical_Router_Policy", 29419, "an external port's ICMP errors about the MTU, where routes lead to it")
@@ -208,20 +207,14 @@ def families_of_errors(external_ports: Sequence[ExternalPort], view: View) -> se
 
 
 def _mtu_options(external_port: ExternalPort, gateway_nodes: Sequence[Gateway], view: View) -> Mapping[str, str]:
-    """If a Subnet of the Vpc has a smaller ``mtu`` than the external network, this port tells senders of larger packets.
+    """This port tells senders of packets that are too large for the Vpc's Pods.
 
-    The Subnet's own port would do that after NAT, and quote an inner address that the sender does not know.
+    The port of a Subnet with an ``mtu`` would do that after NAT, and quote an inner address that the sender does not know.
     """
     names = (subnet.metadata.name for subnet in narrow_subnets(external_port.vpc, view))
     smallest = min((subnet.spec.mtu for subnet in map(view.applied_subnet, names) if subnet and subnet.spec.mtu), default=0)
-    if not smallest:
-        return {}
     nodes = filter(None, (view.get(CONDITIONED_NODES, gateway.node) for gateway in gateway_nodes))
-    reported = (node.metadata.labels.get(report_key(external_port.provider_network, "mtu"), "") for node in nodes)
-    if smallest >= max((int(text) for text in reported if text.isdecimal() and len(text) < 6), default=ETHERNET_MTU):
-        return {}
-    # The two ends of TCP tell each other what they take, and what leaves by this port fits.
-    return {"gateway_mtu": str(smallest), "gateway_mtu_bypass": f'tcp || outport == "{external_port.name}"'}
+    return mtu_options(external_port.name, external_port.provider_network, nodes, link=external_port.subnet.spec.mtu, narrowest=smallest)
 
 
 def _too_big_policies(external_port: ExternalPort, lease: AddressLease) -> Iterator[Row]:

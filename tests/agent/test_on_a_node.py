@@ -439,6 +439,23 @@ async def test_a_subnets_own_mtu_counts(bed: Bed, netns: str) -> None:
     assert "mtu 1300" in sh("ip", "-n", Path(netns).name, "link", "show", "eth0")
 
 
+@pytest.mark.parametrize(("nic", "routes"), [(9000, {1500}), (1300, {None})])
+async def test_on_a_routed_vlan_a_pod_receives_what_hosts_send_and_sends_what_tunnels_carry(
+    bed: Bed, netns: str, nic: int, routes: set[int | None]
+) -> None:
+    node = bed.agent.nodes.get("", "node1")
+    assert node
+    node.metadata.labels["office.provider-network.kubernetes.io/mtu"] = str(nic)
+    bed.subnet("desks", "10.20.0.0/16,fd00:20::/64", vlan="office", u2o_interconnection=True)
+    place = {"logical_switch": "desks", "provider_network": "office", "cidr": "10.20.0.0/16,fd00:20::/64"}
+    bed.pod(ip_address="10.20.0.5,fd00:20::5", gateway="10.20.0.1,fd00:20::1", **place)
+    assert (await bed.add(netns)).status == 200
+    assert f"mtu {nic}" in sh("ip", "-n", Path(netns).name, "link", "show", "eth0")
+    targets = ("10.20.0.9", "10.16.0.9", "fd00:20::9", "fd00:10:16::9")
+    found = [json.loads(sh("ip", "-j", "-n", Path(netns).name, "route", "get", target))[0] for target in targets]
+    assert {route.get("metrics", [{}])[0].get("mtu") for route in found} == routes
+
+
 async def without_flows(bed: Bed, netns: str) -> Answer:
     """The answer to an ADD whose time is over when only ovn-controller has not done its part."""
     adding = asyncio.create_task(bed.call("add", netns))

@@ -9,7 +9,7 @@ from collections.abc import Iterator
 import pytest
 
 from ovnloom.sandbox.command import succeeds
-from ovnloom.sandbox.network import checksum_off, ip, mtu
+from ovnloom.sandbox.network import checksum_off, ip
 from ovnloom.sandbox.plan import number_of
 from tests.e2e.cluster import SYSTEM, TOOLS, Cluster, Pod, ping, pod_spec, subnet_spec
 from tests.e2e.stream import Stream
@@ -30,15 +30,15 @@ def switch(cluster: Cluster, node: str, *words: str) -> str:
 @pytest.fixture
 def storage(cluster: Cluster) -> Iterator[None]:
     """A further wire. The switches work in userspace, so its NICs are ports of theirs."""
-    lan, size = cluster.plan.space("lan"), mtu(cluster.plan)["tun"]
-    ip(lan, f"link add {WIRE} mtu {size} type bridge mcast_snooping 0", f"link set {WIRE} up")
+    lan = cluster.plan.space("lan")
+    ip(lan, f"link add {WIRE} type bridge mcast_snooping 0", f"link set {WIRE} up")
     try:
         for node in cluster.plan.nodes:
             space, peer = cluster.plan.space(node), f"{node}-{WIRE}"
-            ip(space, f"link add {NIC} mtu {size} type veth peer name {peer} mtu {size} netns {lan}", f"link set {NIC} up")
+            ip(space, f"link add {NIC} type veth peer name {peer} netns {lan}", f"link set {NIC} up")
             ip(lan, f"link set {peer} master {WIRE} up")
             made = ("--", "set", "Bridge", BRIDGE, "datapath_type=netdev", "fail_mode=standalone", "--", "add-port", BRIDGE, NIC)
-            switch(cluster, node, "add-br", BRIDGE, *made, "--", "set", "Interface", BRIDGE, f"mtu_request={size}")
+            switch(cluster, node, "add-br", BRIDGE, *made)
             ip(space, f"addr add {there(node)}/24 dev {BRIDGE}", f"link set {BRIDGE} up")
             checksum_off(space, NIC, BRIDGE)
             checksum_off(lan, peer)

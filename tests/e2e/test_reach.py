@@ -69,10 +69,10 @@ def test_pods_see_each_other_s_own_address(cluster: Cluster, scene: Scene, famil
 
 
 @pytest.mark.parametrize("target", ["beside", "away"])
-def test_pod_to_pod_with_1500_bytes_unfragmented(cluster: Cluster, scene: Scene, family: str, target: str) -> None:
-    headers = 28 if family == "4" else 48
+def test_pod_to_pod_with_the_largest_packet_unfragmented(cluster: Cluster, scene: Scene, family: str, target: str) -> None:
+    headers, mtu = 28 if family == "4" else 48, 1400 if "4" in cluster.families else 1380
     address = scene.pods[target].addresses[family]
-    cluster.inside(scene.pods["here"], *ping(address, "-M", "do", "-s", str(1500 - headers)))
+    cluster.inside(scene.pods["here"], *ping(address, "-M", "do", "-s", str(mtu - headers)))
 
 
 @pytest.mark.parametrize("target", ["here", "away"])

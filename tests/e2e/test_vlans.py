@@ -23,7 +23,7 @@ EXAMPLE = repository.sections(repository.text("plugins/underlay/README.md"))["Ex
 OFFICE, NIC, BRIDGE = "desks", "eth2", "br-net1"  # as the README has them
 NAMESPACE, SUBNET = "e2e-vlans", "e2e-tills"
 VLAN_20 = {"apiVersion": "kubeovn.io/v1", "kind": "Vlan", "metadata": {"name": "e2e-shop"}, "spec": {"id": 20, "provider": "net1"}}
-LARGEST = {"4": 1472, "6": 1452}  # bytes in a ping of 1500
+NIC_MTU, OVERLAY_MTU = 1500, 1380  # with tunnels of either family
 
 
 @dataclass(frozen=True, slots=True)
@@ -44,13 +44,13 @@ class Scene:
         addresses = [address for pod in pods for address in pod.addresses.values()]
         return run(datacentre.on_host(self.cluster.plan, f"vlan{vlan}", *pings(addresses)), timeout=120)
 
-    def from_pod(self, pod: Pod, addresses: Sequence[str]) -> str:
-        return self.cluster.inside(pod, *pings(addresses))
+    def from_pod(self, pod: Pod, addresses: Sequence[str], mtu: int = NIC_MTU) -> str:
+        return self.cluster.inside(pod, *pings(addresses, mtu))
 
 
-def pings(addresses: Sequence[str]) -> list[str]:
-    """Packets as large as the NIC lets through, which nobody may cut. Fails if one of *addresses* does not answer."""
-    asks = [f"ping -n -c 1 -i 0.2 -w 30 -M do -s {LARGEST['6' if ':' in address else '4']} {address}" for address in addresses]
+def pings(addresses: Sequence[str], mtu: int = NIC_MTU) -> list[str]:
+    """Packets of *mtu* bytes, which nobody may fragment. Fails if one of *addresses* does not answer."""
+    asks = [f"ping -n -c 1 -i 0.2 -w 30 -M do -s {mtu - (48 if ':' in address else 28)} {address}" for address in addresses]
     return ["sh", "-ec", "\n".join(asks)]
 
 
@@ -115,7 +115,7 @@ def test_frames_have_the_tag_of_their_vlan(scene: Scene) -> None:
     capture = Stream(datacentre.on_host(plan, "switch", *words))
     while "listening" not in (line := capture.next_line()):
         assert line, "tcpdump has ended"
-    scene.from_pod(scene.desk, scene.host(10)[:1])
+    scene.from_pod(scene.desk, scene.host(10)[:1], OVERLAY_MTU)
     seen: list[str] = []
     while len(seen) < 2 and (line := capture.next_line()):
         seen += [line] if "ICMP echo" in line else []
@@ -141,8 +141,8 @@ def test_an_address_that_a_host_has(scene: Scene) -> None:
 
 def test_interconnection(scene: Scene) -> None:
     """Pods in the VLAN and others reach each other. Hosts see the node of a Pod that is in no VLAN."""
-    scene.from_pod(scene.overlay, [*scene.printer.addresses.values(), *scene.host(10)])
-    scene.from_pod(scene.desk, [*scene.overlay.addresses.values()])
+    scene.from_pod(scene.overlay, [*scene.printer.addresses.values(), *scene.host(10)], OVERLAY_MTU)
+    scene.from_pod(scene.desk, [*scene.overlay.addresses.values()], OVERLAY_MTU)
     for address in scene.cluster.get("service", "a", "default")["spec"]["clusterIPs"]:
         assert scene.cluster.inside(scene.desk, *curl(address, 80, "hostname"))
 

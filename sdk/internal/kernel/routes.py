@@ -42,6 +42,9 @@ class HeldRoute(NamedTuple):
     def has_gateway(self) -> bool:
         return any(map(self.message.get, (GATEWAY, _VIA, _HOPS)))
 
+    def with_mtu(self, mtu: int) -> Message:
+        return self.message.with_attribute(_METRICS, attribute(_MTU, u32(mtu)))
+
 
 def read(netlink: Netlink, links: Links) -> Iterator[HeldRoute]:
     for family, metric in _DEFAULT_METRICS.items():

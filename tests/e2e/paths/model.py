@@ -28,7 +28,7 @@ from tests.e2e.paths.table import (
 )
 
 HAIRPIN = ("169.254.42.1", "fdc7:6f76:6e6c::1")
-LARGE = {Mtu.USUAL: 2500, Mtu.SMALLER: 1400}  # bytes: above the Pod's MTU
+LARGE = {Mtu.USUAL: 2500, Mtu.SMALLER: 1300}  # bytes: above the Pod's MTU
 
 
 class Peer(StrEnum):

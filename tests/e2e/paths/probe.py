@@ -22,6 +22,7 @@ from contextlib import contextmanager, suppress
 from pathlib import Path
 
 TOKEN = 16  # bytes
+STREAM = 200 * TOKEN  # of a TCP request and its reply, so that both have full segments
 ATTEMPTS, TIMEOUT = 3, 2.0  # the first packets may be spent on ARP and on learning the path's MTU
 INTERVAL = 0.2  # of flows
 CLONE_NEWNET, SIOCGIFHWADDR, ETH_P_ALL = 0x40000000, 0x8927, 3
@@ -128,9 +129,11 @@ class Probe:
 
     async def on_stream(self, name: str, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         with suppress(OSError, asyncio.IncompleteReadError):
-            while (token := await reader.readexactly(TOKEN)) and not writer.is_closing():
-                self.record(name, token, writer.get_extra_info("peername")[0])
-                writer.write(token)
+            while (tokens := await reader.readexactly(TOKEN)) and not writer.is_closing():
+                if tokens == b"." * TOKEN:
+                    tokens += await reader.readexactly(STREAM - TOKEN)
+                self.record(name, tokens[-TOKEN:], writer.get_extra_info("peername")[0])
+                writer.write(tokens)
         writer.close()
 
     def on_datagram(self, name: str, sock: socket.socket) -> None:
@@ -170,10 +173,17 @@ class Probe:
             await self.loop.sock_connect(sock, (address, port))
         else:
             sock.connect((address, 0))  # asyncio would look up a service for the raw socket
+        if sock.type == socket.SOCK_STREAM:
+            await self.loop.sock_sendall(sock, token.rjust(STREAM, b"."))
+            received = 0
+            while received < STREAM:
+                if not (part := await self.loop.sock_recv(sock, 65536)):
+                    raise ConnectionResetError
+                received += len(part)
+            return
         await self.loop.sock_sendall(sock, token.ljust(size, b".") if port else echo_request(address, token))
         while not (reply := await self.loop.sock_recv(sock, 65536)).endswith(token) or not (port or icmp_type(reply, address) in (0, 129)):
-            if not reply:
-                raise ConnectionResetError
+            pass
 
     async def collect(self) -> dict[str, dict[str, str]]:
         """What servers saw since the last call."""
