@@ -9,11 +9,12 @@ from contextlib import AsyncExitStack, suppress
 from functools import partial
 from ipaddress import ip_address
 from itertools import product
+from pathlib import Path
 from typing import Any
 
 import pytest
 
-from ovnloom.agent import nat_announcements, stale_connections
+from ovnloom.agent import fragments, nat_announcements, stale_connections
 from ovnloom.core.kube.merged_kinds import as_struct
 from ovnloom.plugins.loadbalancer.plugin import LoadBalancerPlugin
 from ovnloom.plugins.nat.plugin import NatPlugin
@@ -23,11 +24,11 @@ from ovnloom.plugins.underlay.plugin import UnderlayPlugin
 from ovnloom.plugins.vip.plugin import VipPlugin
 from ovnloom.sdk import IPS
 from ovnloom.sdk.internal.kernel import netns
-from ovnloom.sdk.names import IP_ADDRESS, LOGICAL_SWITCH
+from ovnloom.sdk.names import IP_ADDRESS, LOGICAL_SWITCH, report_key
 from ovnloom.sdk.testing import pod
 from tests.agent.conftest import Bed, a_node, bed
 from tests.agent.node import pod_namespace, sh
-from tests.functional.gateway.live import NODE, NODE_IPS, PORT, LiveCluster, live_cluster
+from tests.functional.gateway.live import NODE, NODE_IPS, PORT, LiveCluster, ask, live_cluster
 from tests.plugins.nat.words import eip
 from tests.plugins.underlay.objects import manifest, network, vlan
 
@@ -152,10 +153,11 @@ async def site(bed: Bed) -> AsyncIterator[Site]:
         for words in commands:
             sh("ip", *words.split())
         for name, number in NETWORKS.items():
-            bed.node.vsctl(*f"add-br br-{name} -- set Bridge br-{name} datapath_type=netdev -- add-port br-{name} up{number}".split())
+            datapath = f"datapath_type={bed.node.datapath}"
+            bed.node.vsctl(*f"add-br br-{name} -- set Bridge br-{name} {datapath} -- add-port br-{name} up{number}".split())
         bed.node.vsctl("set", "Open_vSwitch", ".", "external_ids:ovn-bridge-mappings=external:br-external,public:br-public")
         await live.apply({"apiVersion": "v1", "kind": "Node", "metadata": {"name": "node1", "labels": labels}}, *objects)
-        for run in (stale_connections.run, nat_announcements.run):
+        for run in (stale_connections.run, nat_announcements.run, fragments.run):
             stack.callback(asyncio.create_task(run(bed.agent.switch)).cancel)
         made = Site(live, stack)
         await made.serve("far")
@@ -440,3 +442,25 @@ async def test_vpcs_reach_each_other_by_their_external_addresses(site: Site) -> 
     shared = outside("external", 160)
     assert await site.ask("client", outside("external", 150)) == seen("web", shared)
     assert await site.ask("client", (*outside("external", 151), *outside("public", 152)), 53) == seen("other", shared) + seen("dns", shared)
+
+
+@pytest.mark.parametrize("mtu", [1600, 1400])
+async def test_datagrams_pass_an_external_network_with_another_mtu_than_the_pods(site: Site, mtu: int) -> None:
+    live, fip, port = site.live, outside("external", 150), outside("external", 152)
+    router, far = (Path(live.spaces[name]).name for name in ("router", "far"))
+    for link in (f"-n {router} link set far", f"-n {router} link set external", f"-n {far} link set eth0", "link set up204"):
+        sh("ip", *link.split(), "mtu", str(mtu))
+    routes = [{"cidr": cidr, "nextHopIP": hop} for cidr, hop in zip(("0.0.0.0/0", "::/0"), outside("external", 254), strict=True)]
+    await live.apply(
+        {"apiVersion": "v1", "kind": "Node", "metadata": {"name": "node1", "labels": {report_key("external", "mtu"): str(mtu)}}},
+        manifest("Vpc", "blue", enableExternal=True, staticRoutes=routes),
+        manifest("Subnet", "inside", vpc="blue", cidrBlock="10.66.0.0/24,fd00:66::/64"),
+    )
+    await site.start("inside", 66, web=5, dns=6)
+    await live.apply(
+        *(address("fip", "external", 150), manifest("OvnFip", "fip", ovnEip="fip", ipName="web.d")),
+        *(address("port", "external", 152), forward("port", "dns.d", PORT)),
+    )
+    size = max(mtu, 1500) - 60  # one packet for the larger side
+    assert [await ask(live.spaces["far"], target, size=size) for target in (*fip, *port)] == [*seen("web", FAR), *seen("dns", FAR)]
+    assert [await ask(live.spaces["web"], target, size=size) for target in FAR] == seen("far", fip)
