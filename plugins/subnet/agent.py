@@ -10,7 +10,7 @@ from ovnloom.plugins.subnet.routes import extra_routes
 from ovnloom.plugins.subnet.settings import SubnetConfig
 from ovnloom.sdk import NODES, PODS, SUBNETS, Invalid, Kind, Node, Object, Plugin, Pod, Subnet, View, hookimpl
 from ovnloom.sdk.names import ALLOCATED, CIDR, DEFAULT_GATEWAY, DEFAULT_ROUTE, IP_ADDRESS, LOGICAL_SWITCH, ROUTES
-from ovnloom.sdk.net import Network, networks
+from ovnloom.sdk.net import Network, is_address, network, networks
 from ovnloom.sdk.node import NODE_LINK, HostState, NftRule, NftSet, PortExternalId, Route, TunnelAddress, routes_to_pods
 
 SERVICES, OTHER_CLUSTERS, OUTGOING = 100, 200, 500  # priorities of the rules; those for a single Subnet are between the last two
@@ -33,7 +33,8 @@ class SubnetAgent(Plugin):
         yield from map(TunnelAddress, addresses_of_node(node)[0].values())
         if self.cluster.non_primary_cni:
             return
-        subnets = [(subnet, blocks) for subnet in view.list(SUBNETS) if (blocks := self._blocks(subnet, view))]
+        reached = (subnet for subnet in view.list(SUBNETS) if subnet.reached_by_nodes(self.cluster.router))
+        subnets = [(subnet, blocks) for subnet in reached if (blocks := routable_blocks(subnet, view))]
         yield from self._routes(node, subnets)
         yield from self._nat(node, subnets)
         if self.config.masquerade_services:
@@ -49,20 +50,31 @@ class SubnetAgent(Plugin):
 
     @hookimpl
     def pod_state(self, pod: Pod, port: str, provider: str, view: View) -> Iterable[HostState]:
-        """The tunnels for this pod use the network that its Subnet names."""
+        """The tunnels for this pod use the network that its Subnet names. On a VLAN it may need its node for Services."""
         subnet = view.get(SUBNETS, pod.metadata.annotations.get(LOGICAL_SWITCH, ""))
         node = view.get(NODES, pod.spec.node_name)
-        if subnet and node and (network := subnet.spec.node_network):
+        if subnet and node and (tunnels := subnet.spec.node_network):
             if message := unreachable_pods(subnet, pod.spec.node_name, view):
                 raise Invalid(message)  # the last good answer stays
-            yield PortExternalId(port, "encap-ip", addresses_of_node(node)[0][network])
+            yield PortExternalId(port, "encap-ip", addresses_of_node(node)[0][tunnels])
+        if subnet and node and not self.cluster.non_primary_cni:
+            yield from self._kube_proxy_client(pod, subnet, node, view)
 
-    def _blocks(self, subnet: Subnet, view: View) -> tuple[Network, ...]:
-        """The blocks of *subnet*, if nodes can reach it; see ``Subnet.reached_by_nodes``. If its gateway is outside, they must where they
-        balance its Services.
+    def _kube_proxy_client(self, pod: Pod, subnet: Subnet, node: Node, view: View) -> Iterator[HostState]:
+        """A pod with ``u2oInterconnection`` and no load balancers asks Services at its node, which has to reply the same way.
+
+        A route to the whole Subnet would cut the node, and the pods that leave by it, off from the hosts of that VLAN.
         """
-        balanced = subnet.on_router and subnet.spec.enable_lb is False and subnet.spec.vpc == self.cluster.router
-        return routable_blocks(subnet, view) if balanced or subnet.reached_by_nodes(self.cluster.router) else ()
+        if subnet.routed_by_vpc or not subnet.on_router or subnet.spec.enable_lb is not False or subnet.spec.vpc != self.cluster.router:
+            return
+        for text in filter(is_address, pod.metadata.annotations.get(IP_ADDRESS, "").split(",")):
+            own = network(f"{text}/{128 if ':' in text else 32}")
+            if any(block.covers(own) for block in routable_blocks(subnet, view)):
+                yield from routes_to_pods(node, [own], mtu=subnet.spec.mtu)
+                if self.config.masquerade_services:  # or the endpoint would reply past this node
+                    name, word = f"vlan_clients{own.version}", "ip6" if own.version == 6 else "ip"
+                    yield NftSet(name, own.version, frozenset([str(own)]))
+                    yield NftRule("postrouting", SERVICES, f"ct status dnat {word} saddr @{name} masquerade fully-random")
 
     def _routes(self, node: Node, subnets: list[tuple[Subnet, tuple[Network, ...]]]) -> Iterator[HostState]:
         join = {str(block) for block in networks(node.metadata.annotations[CIDR])}

@@ -153,10 +153,13 @@ def test_services_by_nodes(cluster: FakeCluster) -> None:
     cluster.apply(subnet(u2oInterconnection=True, enableLb=False))
     assert "29400 ip4.src == 10.70.0.0/24 && ip4.dst == 10.96.0.0/12 jump home" in policies(cluster)
     assert not cluster.rows("Logical_Switch")["wire"]["load_balancer_group"]
-    assert "10.70.0.0/24" in {value.destination for value in cluster.node_state(SubnetAgent) if isinstance(value, Route)}
+    cluster.apply(pod("printer", "wire", annotations={IP_ADDRESS: "10.70.0.9"}))
+    state = [*cluster.node_state(SubnetAgent), *cluster.pod_state(SubnetAgent, "printer", "wire")]
+    routed = {value.destination for value in state if isinstance(value, Route)}
+    assert routed == {"10.16.0.0/16", "10.70.0.9/32"}, "hosts of the VLAN are reached as before"
     cluster.apply(subnet(u2oInterconnection=True, enableLb=True))
     assert cluster.rows("Logical_Switch")["wire"]["load_balancer_group"]
-    assert "10.70.0.0/24" not in {value.destination for value in cluster.node_state(SubnetAgent) if isinstance(value, Route)}
+    assert not cluster.pod_state(SubnetAgent, "printer", "wire")
 
 
 def test_in_another_vpc(cluster: FakeCluster) -> None:
