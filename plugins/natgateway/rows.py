@@ -2,14 +2,14 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from hashlib import sha256
 
 from ovnloom.plugins.natgateway.gateways import Gateway
 from ovnloom.plugins.natgateway.model import EIPS, addresses_in, block_of, family_of
 from ovnloom.plugins.natgateway.replicas import Replica, monitor_name
 from ovnloom.plugins.natgateway.rules import rules_of_gateway
-from ovnloom.sdk import CONDITIONED_NODES, Row, RowKey, SetElement, Value, View, net, reserve_priority
+from ovnloom.sdk import CONDITIONED_NODES, SUBNETS, Row, RowKey, SetElement, Value, View, net, reserve_priority
 from ovnloom.sdk.names import CHASSIS
 from ovnloom.sdk.routes import StaticRoute, static_routes
 
@@ -64,11 +64,12 @@ def external_subnet_policies(gateway: Gateway, active: Replica | None, view: Vie
     prefix = set_prefix(gateway)
     for block in gateway.external.blocks:
         family = block.version
-        next_hops = own & {str(net.address(route.next_hop_ip)) for route in static_routes(vpc, view) if _applies_to(route, block)}
-        if not next_hops:
+        routes = [route for route in static_routes(vpc, view) if _applies_to(route, block) and str(net.address(route.next_hop_ip)) in own]
+        if not routes:
             continue
+        next_hops = {str(net.address(route.next_hop_ip)) for route in routes}
         ids, ip = {"af": str(family), "vpc-nat-gateway": gateway.name}, f"ip{family}"
-        for name, addresses in (("internal", internal), ("eips", eips)):
+        for name, addresses in (("internal", _routed(internal, routes, vpc, view)), ("eips", eips)):
             members = frozenset(address for address in addresses if family_of(address) == family)
             yield Row("Address_Set", {"name": f"{prefix}.{name}_v{family}", "addresses": members, "external_ids": ids})
         parent = RowKey("Logical_Router", vpc).column("policies")
@@ -80,6 +81,21 @@ def external_subnet_policies(gateway: Gateway, active: Replica | None, view: Vie
         }
         for match in (f"{ip}.src == ${prefix}.internal_v{family} && {ip}.dst == {block}", f"{ip}.dst == ${prefix}.eips_v{family}"):
             yield Row("Logical_Router_Policy", {**reroute, "match": match}, parent)
+
+
+def _routed(sources: Iterable[str], routes: Sequence[StaticRoute], vpc: str, view: View) -> Iterator[str]:
+    """The parts of *sources* to which one of *routes* applies, by its source and by the ``routeTable`` of their Subnet."""
+    tables = {block: subnet.spec.route_table for subnet in view.select(SUBNETS, "vpc", vpc) for block in subnet.applied_blocks}
+    tables = tables if any(tables.values()) else {}
+    for text in sources:
+        source = block_of(text)
+        parts = {text if block.covers(source) else str(block): table for block, table in tables.items() if block.overlaps(source)}
+        for part, table in (parts if any(parts.values()) else {text: ""}).items():
+            for route in (route for route in routes if route.route_table == table):
+                if route.policy != "policySrc" or (only := block_of(route.cidr)).covers(block_of(part)):
+                    yield part
+                elif block_of(part).covers(only):
+                    yield str(only)
 
 
 def _applies_to(route: StaticRoute, destination: net.Network) -> bool:

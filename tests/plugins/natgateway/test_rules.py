@@ -295,3 +295,23 @@ def test_beside_an_external_port_replies_reach_the_only_gateway_before_any_rule(
     assert any(key.startswith("Logical_Switch/db|") and "ip.ttl" in key for key in cluster.rows("ACL"))
     apply(cluster, gateway("second"))
     assert not for_replies()
+
+
+@pytest.mark.parametrize(
+    ("route", "table_of_db", "sources"),
+    [
+        ({}, "", {"10.0.0.0/16"}),
+        ({}, "other", {"10.0.1.0/24"}),
+        ({"routeTable": "other"}, "other", {"10.0.2.0/24"}),
+        ({"policy": "policySrc", "cidr": "10.0.2.0/24"}, "", {"10.0.2.0/24"}),
+    ],
+)
+def test_beside_an_external_port_only_who_has_the_route_leaves_by_the_gateway(
+    route: dict[str, str], table_of_db: str, sources: set[str]
+) -> None:
+    cluster, routes = network(), [{"cidr": "0.0.0.0/0", "nextHopIP": "10.0.1.254", **route}]
+    cluster.apply(*physical("external", "203.0.113.0/24"), manifest("Vpc", "blue", enableExternal=True, staticRoutes=routes))
+    cluster.apply(manifest("Subnet", "db", routeTable=table_of_db), gateway(lanIp="10.0.1.254", externalSubnets=["external"]))
+    start(cluster)
+    apply(cluster, eip("out"), snat("all", "out", "10.0.0.0/16"))
+    assert [row["addresses"] for name, row in cluster.rows("Address_Set").items() if name.endswith(".internal_v4")] == [sources]
