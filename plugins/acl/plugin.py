@@ -208,8 +208,13 @@ class AclPlugin(Plugin):
             nodes = view.applied_subnet(self.cluster.node_switch) if spec.private else None
             yield from switch_rows.switch_rows(subnet, view.subnet_ports(subnet)[1], nodes.spec.cidr_block if nodes else "", view)
         in_custom_vpc = spec.vpc not in ("", self.cluster.router) and in_ovn(spec.provider)
-        if in_custom_vpc and any(view.exists(kind) for kind in self._enforced_kinds) and view.applied_subnet(name):
+        enforced = [kind for kind in self._enforced_kinds if view.exists(kind)]
+        if in_custom_vpc and enforced and view.applied_subnet(name):
             yield switch_rows.hairpin_acl(name)
+        has_pods = in_ovn(spec.provider) and name != self.cluster.node_switch
+        if (spec.private or spec.acls or (enforced and has_pods)) and view.applied_subnet(name):
+            has_baseline = any(kind in (BANPS, CNPS, SECURITY_GROUPS) for kind in enforced)
+            yield from switch_rows.keep_blocked(obj, admin_rows.BASELINE_TIER if has_baseline else switch_rows.TIER)
 
     def _policy_rows(self, policy: NetworkPolicy, view: View) -> Iterable[Contribution]:
         lax = policy.lax(self.config.enforcement == "lax")

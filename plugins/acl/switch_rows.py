@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Iterator, Mapping
+from itertools import product
 
 from ovnloom.plugins.acl.matches import others_within
 from ovnloom.plugins.acl.rows import FROM_NODE_PRIORITY, NAME_BYTES, from_itself, logged
@@ -27,6 +28,7 @@ TIER = 2
 WITHIN_SUBNET_PRIORITY = reserve_priority("ACL", 1900, "traffic within a Subnet")
 ADMITTED_PRIORITY = reserve_priority("ACL", 1001, "traffic that a private Subnet admits")
 KEPT_OUT_PRIORITY = ADMITTED_PRIORITY - 1
+BLOCKED_PRIORITY = reserve_priority("ACL", 0, "connections that a later tier has blocked")
 DIRECTIONS = ("to-lport", "from-lport")
 ACTIONS = ("allow-related", "allow-stateless", "allow", "drop", "reject", "pass")
 DROPPING = ("drop", "reject")
@@ -134,6 +136,19 @@ def _with_others(match: str, vpc: str, view: View) -> str:
         return f"{comparison}{{{', '.join([*values, *others])}}}" if others else term[0]
 
     return ADDRESSES.sub(wider, match)
+
+
+def keep_blocked(subnet: Subnet, last_tier: int) -> Iterator[Row]:
+    """ACLs that lead an open connection, once a rule has dropped it, through all tiers again.
+
+    OVN 25.03 revives such a connection in the first tier that says nothing about it, so every second packet would pass. In *last_tier*
+    that is right, and an ACL that matches nothing makes sure that OVN gets there.
+    """
+    own = {(acl.direction, TIER) for acl in subnet.spec.acls if acl.priority == BLOCKED_PRIORITY}  # a tie could go either way
+    for direction, tier in product(DIRECTIONS, range(last_tier + 1)):
+        match = "ct.est && ct_mark.blocked == 1" if tier < last_tier else "ip4 && ip6"
+        if (direction, tier) not in own:
+            yield _acl(subnet.metadata.name, direction, BLOCKED_PRIORITY, match, "pass", {"tier": tier})
 
 
 def _between(family: str, source: net.Network, target: net.Network) -> str:

@@ -25,7 +25,7 @@ WIDTHS = {
     "arp.op": 16, "arp.spa": 32, "arp.tpa": 32, "arp.sha": 48, "arp.tha": 48,
     "icmp4.type": 8, "icmp4.code": 8, "icmp6.type": 8, "icmp6.code": 8,
     "tcp.src": 16, "tcp.dst": 16, "tcp.flags": 12, "udp.src": 16, "udp.dst": 16, "sctp.src": 16, "sctp.dst": 16,
-    "pkt.mark": 32, "ct_label.obs_point_id": 32,
+    "pkt.mark": 32, "ct_label.obs_point_id": 32, "ct_mark.blocked": 1,
 }  # fmt: skip
 FLAGS = frozenset(
     {"ip", "ip4", "ip6", "icmp", "icmp4", "icmp6", "tcp", "udp", "sctp", "arp", "rarp", "nd", "nd_ns", "nd_na", "nd_rs", "nd_ra"}

@@ -78,6 +78,20 @@ def run(site: Site, pairs: Pairs) -> Findings:
     return found
 
 
+def add_policies(site: Site) -> list[tuple[Case, str]]:
+    """They must end the open flows that they forbid. Returns the faults."""
+    servers = {(server.target.place, server.target.policy): server for server in site.network.servers}
+    cases = [case for server in servers.values() for case in model.forbidden(site, server, "udp")]
+    flows = dict(zip(site.probes.start_flows([case.request for case in cases]), cases, strict=True))
+    try:
+        wrong = _lasting(lambda _, __, receivers: "" if receivers else "no flow before", site, flows)
+        site.add_policies()
+        site.cluster.northbound("--wait=hv", "sync")
+        return wrong + _lasting(lambda _, __, receivers: "an open flow passes the policy" if receivers else "", site, flows)
+    finally:
+        site.probes.stop_flows()
+
+
 def is_flow(case: Case) -> bool:
     return case.way == case.server.target.way_in and case.peer in CLIENTS and case.request.protocol != "icmp" and not case.request.size
 

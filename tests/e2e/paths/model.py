@@ -92,10 +92,15 @@ def cases(site: Site, server: Server) -> Iterator[Case]:
     for peer, host in hosts_outside(site, server).items():
         for request in requests(site, server, None, peer, site.server(server), host.addresses, PORT):
             yield Case(server, None, peer, request, host.name, frozenset(sources_seen_outside(site, server, request.family)))
-    if site.with_policies and server.target.policy != Policy.OTHERS:
-        for address in server.pod.addresses.values():
-            request = Request(peers(site, server, WayIn.ADDRESS)[Peer.POD], address, CLOSED_PORT, "tcp")
-            yield Case(server, WayIn.ADDRESS, Peer.POD, request, server.pod.name, frozenset())
+    if site.with_policies:
+        yield from forbidden(site, server, "tcp")
+
+
+def forbidden(site: Site, server: Server, protocol: str) -> Iterator[Case]:
+    """What the policy of *server* drops."""
+    for address in server.pod.addresses.values() if server.target.policy != Policy.OTHERS else ():
+        request = Request(peers(site, server, WayIn.ADDRESS)[Peer.POD], address, CLOSED_PORT, protocol)
+        yield Case(server, WayIn.ADDRESS, Peer.POD, request, server.pod.name, frozenset())
 
 
 def requests(site: Site, server: Server, way: WayIn | None, peer: Peer, client: End, addresses: Addresses, port: int) -> Iterator[Request]:

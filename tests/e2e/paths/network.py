@@ -417,7 +417,10 @@ class Network:
         acls: dict[str, list[Json]] = {}
         for server in self.with_policy(Policy.SUBNET_ACL):
             for family, address in server.pod.addresses.items():
-                for priority, action, match in ((1002, "drop", f" && tcp.dst == {CLOSED_PORT}"), (1001, "allow-related", "")):
+                for priority, action, match in (
+                    (1002, "drop", f" && (tcp.dst == {CLOSED_PORT} || udp.dst == {CLOSED_PORT})"),
+                    (1001, "allow-related", ""),
+                ):
                     acl = {"direction": "to-lport", "priority": priority, "action": action, "match": f"ip{family}.dst == {address}{match}"}
                     acls.setdefault(server.subnet.name, []).append(acl)
         return acls

@@ -73,7 +73,7 @@ def test_each_kind_of_rule_changes_by_itself(batch: Batch, record: Callable[[str
 
 def test_they_arrive_under_policies(batch: Batch) -> None:
     site, _ = batch
-    site.add_policies()
+    wrong = changes.add_policies(site)
     cases = all_cases(site)
-    wrong = wrong_ones(site, cases)
+    wrong += wrong_ones(site, cases)
     assert not wrong, report(wrong, cases)

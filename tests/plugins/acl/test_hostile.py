@@ -13,7 +13,9 @@ from ovnloom.sdk.testing import FakeCluster, pod
 from tests.plugins.acl.words import acls, addresses, admin_policy, namespace, network_policy, ports, security_group
 
 EVIL = ['"; drop', "a || ip", "$other_v4", "@other", "} || 1 || ip4.src == {0.0.0.0/0", "\\", "x\ny", "🦑"]
-WORDS = re.compile(r"[@$][\w.]+|\b(ip4|ip6|tcp|udp|sctp|ip|src|dst|inport|outport)\b|\b\d[\d.]*(/\d+)?|[\s&|=!<>(){},.]")
+WORDS = re.compile(
+    r"[@$][\w.]+|\b(ip4|ip6|tcp|udp|sctp|ip|src|dst|inport|outport|ct\.est|ct_mark\.blocked)\b|\b\d[\d.]*(/\d+)?|[\s&|=!<>(){},.]"
+)
 
 
 def plain(match: str) -> bool:

@@ -53,11 +53,11 @@ def packet(src: str, dst: str, protocol: str, port: int, inport: str = "", outpo
 
 
 def acls(world: FakeCluster, parent: str) -> set[tuple[str, int, int, str, str]]:
-    """(direction, tier, priority, match, action) of the ACLs of *parent*, a port group or switch."""
+    """(direction, tier, priority, match, action) of the ACLs of *parent*, a port group or switch. Not those of ``keep_blocked``."""
     return {
         (str(row["direction"]), int(row["tier"]), int(row["priority"]), str(row["match"]), str(row["action"]))  # type: ignore[arg-type]
         for row in world.rows("ACL").values()
-        if row["external_ids"]["parent"] == parent  # type: ignore[call-overload, index]
+        if row["external_ids"]["parent"] == parent and (row["priority"], row["action"]) != (0, "pass")  # type: ignore[call-overload, index]
     }
 
 
