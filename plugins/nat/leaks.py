@@ -3,11 +3,11 @@
 from __future__ import annotations
 
 from collections import defaultdict
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 
 from ovnloom.plugins.nat import load_balancer
 from ovnloom.plugins.nat.decision import Translation
-from ovnloom.plugins.nat.routing import routing_of
+from ovnloom.plugins.nat.routing import Routing, routing_of
 from ovnloom.plugins.nat.rules import OvnDnatRule, OvnFip
 from ovnloom.sdk import ClusterConfig, Contribution, SetElement, View
 from ovnloom.sdk.translated import ExternalPort, Guard, external_ports
@@ -43,18 +43,23 @@ def of_rule(translation: Translation, view: View, cluster: ClusterConfig) -> Ite
             yield from guard.after(f"{external_ip}:{int(rule.spec.external_port)}", *socket)
             yield from guard.elsewhere(view, *socket)
         elif isinstance(rule, OvnFip):
-            ports = [port for port in guard.ports if port.subnet == subnet or _has_default_route(port, family, translation, view, cluster)]
+            routings = dict(_routings(guard.ports, translation, view, cluster))
+            ports = [port for port, routing in routings.items() if port.subnet == subnet or routing.has_default_route(family)]
             yield from guard._replace(ports=ports).after(external_ip, [internal_ip])
             if translation.vpc == cluster.router:
                 yield from guard.elsewhere(view, [internal_ip])
             elif not routing_of(translation.vpc, translation.external.subnet, translation.target.subnet, view, cluster).private_networks:
-                yield from guard._replace(ports=ports).elsewhere(view, [internal_ip])
+                routed = [port for port, routing in routings.items() if port in ports or routing.leads_here]
+                yield from guard._replace(ports=routed).elsewhere(view, [internal_ip])
             yield from guard.always(internal_ip)
         else:
             yield from (SetElement(port.not_routed(family).key, "addresses", internal_ip) for port in guard.ports if port.subnet == subnet)
 
 
-def _has_default_route(port: ExternalPort, family: int, translation: Translation, view: View, cluster: ClusterConfig) -> bool:
-    """At other ports the Pod of an OvnFip may have connections that are routed without NAT."""
-    subnet = view.applied_subnet(port.subnet)
-    return subnet is not None and routing_of(translation.vpc, subnet, translation.target.subnet, view, cluster).has_default_route(family)
+def _routings(
+    ports: Iterable[ExternalPort], translation: Translation, view: View, cluster: ClusterConfig
+) -> Iterator[tuple[ExternalPort, Routing]]:
+    """Where the default route does not lead, the Pod of an OvnFip may have connections that are routed without NAT."""
+    for port in ports:
+        if subnet := view.applied_subnet(port.subnet):
+            yield port, routing_of(translation.vpc, subnet, translation.target.subnet, view, cluster)
