@@ -226,7 +226,7 @@ def test_other_external_subnets_drop_untranslated_replies_while_the_rule_exists(
 def test_an_ovnfip_does_not_answer_with_the_inner_address_where_a_route_leads_to_other_snat(cluster: FakeCluster) -> None:
     cluster.apply(manifest("Vpc", "blue", staticRoutes=[DEFAULT, {"cidr": "172.16.0.0/12", "nextHopIP": PUBLIC_GATEWAY}]), fip())
     assert leaves(cluster, "172.16.0.1") == "public", "routed without NAT"
-    cluster.apply(snat(ovnEip="public"))
+    cluster.apply(snat(ovnEip="public", vpc="blue", v4IpCidr="10.80.0.0/24"))
     [guard] = (row["match"] for row in cluster.rows("ACL").values() if row["match"].startswith('inport == "public-blue"'))
     sets = [cluster.rows("Address_Set")[word[1:]]["addresses"] for word in guard.split() if word[0] == "$"]
     assert sets == [{A}, {"10.80.0.0/24"}]
