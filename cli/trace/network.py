@@ -17,6 +17,7 @@ from ovnloom.core.base.net import Address, Network
 from ovnloom.core.desired.desired_row import Contributor, DesiredRow
 from ovnloom.core.desired.store import Store
 from ovnloom.core.desired.values import Row
+from ovnloom.core.kube.cluster import CLUSTER_KEY
 from ovnloom.core.kube.resource import Key
 from ovnloom.core.ovn.keys import Atom, RowKey, Value
 from ovnloom.sdk.internal.match import Names
@@ -37,6 +38,13 @@ class Cause:
     plugin: str = ""
     name: str = ""  # the row's own name column
     detail: str = ""
+
+    @property
+    def author(self) -> str:
+        """Empty if nobody is known."""
+        if self.object == CLUSTER_KEY:
+            return "its SecurityGroups" if self.plugin == "acl" else "a rule for the whole cluster"
+        return str(self.object or "")
 
 
 @dataclass(frozen=True, slots=True)

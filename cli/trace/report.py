@@ -136,12 +136,9 @@ def _step(step: Step) -> Iterator[str]:
 
 
 def _by(cause: Cause, verdict: Verdict) -> str:
-    if cause.object == CLUSTER_KEY:
-        who = "a rule for the whole cluster"
-        if cause.plugin == "acl":
-            who = "its SecurityGroups" if verdict.passes else "its SecurityGroups, none of which allows this"
-    else:
-        who = str(cause.object) if cause.object else "nobody known here"
+    who = cause.author or "nobody known here"
+    if (cause.object, cause.plugin) == (CLUSTER_KEY, "acl") and not verdict.passes:
+        who += ", none of which allows this"
     plugin = f" (plugin {cause.plugin})" if cause.object else ""
     return f"{who}{plugin}, {cause.table}{f' {cause.name}' if cause.name else ''}"
 

@@ -157,7 +157,7 @@ class Step:
     translates: bool = False
 
     def __str__(self) -> str:
-        by = f" by {self.cause.object or self.cause.table}" if self.cause else ""
+        by = f" by {self.cause.author or self.cause.table}" if self.cause else ""
         return f"{self.place}: {self.verdict.value}{by}" + (f" ({self.note})" if self.note else "")
 
 
