@@ -30,6 +30,7 @@ __all__ = [
 
 DEFAULT_ROUTE = "default-route"  # the annotation ``no_carrier`` of a node has this value if its default route uses that NIC, else "true"
 _ETHERNET_MTU = 1500
+_NOT_ROUTED = "arp || eth.mcast"  # OVN 25.03 would answer large multicasts with errors, against RFC 1812
 _PLAIN_MACVLAN = {"cniVersion", "name", "type", "master", "mode", "ipam"}  # the keys of a CNI configuration that the agent can follow
 
 
@@ -74,9 +75,9 @@ def mtu_options(port: str, network: str, nodes: Iterable[Node], *, link: int = 0
     outside = _sizes([str(link), *(meta.labels.get(report_key(network, "mtu"), "") for meta in metas)])
     inside = min(filter(None, (pods, narrowest)), default=0)
     if outside and min(outside) < pods:
-        return {"gateway_mtu": str(min(inside, *outside))}
+        return {"gateway_mtu": str(min(inside, *outside)), "gateway_mtu_bypass": _NOT_ROUTED}
     if 0 < inside < max(outside, default=_ETHERNET_MTU):  # the ends of TCP agree on a size, and what leaves fits
-        return {"gateway_mtu": str(inside), "gateway_mtu_bypass": f'tcp || outport == "{port}"'}
+        return {"gateway_mtu": str(inside), "gateway_mtu_bypass": f'{_NOT_ROUTED} || tcp || outport == "{port}"'}
     return {}
 
 

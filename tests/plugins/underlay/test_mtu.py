@@ -24,5 +24,6 @@ def test_the_smaller_side_decides(kind: str, pods: int, nic: int, told: str | No
         cluster.apply(manifest("Vpc", "lime", enableExternal=True, extraExternalSubnets=["wire"]))
     options = cluster.rows("Logical_Router_Port")[PORTS[kind]].get("options", {})
     assert options.get("gateway_mtu") == told
-    assert ("gateway_mtu_bypass" in options) == bool(told and not also_outbound)
+    assert ("outport" in (bypass := options.get("gateway_mtu_bypass", ""))) == bool(told and not also_outbound)
+    assert ("eth.mcast" in bypass) == bool(told)
     assert not cluster.restarted().units
