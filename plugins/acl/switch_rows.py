@@ -146,7 +146,7 @@ def keep_blocked(subnet: Subnet, last_tier: int) -> Iterator[Row]:
     """
     own = {(acl.direction, TIER) for acl in subnet.spec.acls if acl.priority == BLOCKED_PRIORITY}  # a tie could go either way
     for direction, tier in product(DIRECTIONS, range(last_tier + 1)):
-        match = "ct.est && ct_mark.blocked == 1" if tier < last_tier else "ip4 && ip6"
+        match = "ct.est && ct_mark.blocked" if tier < last_tier else "ip4 && ip6"
         if (direction, tier) not in own:
             yield _acl(subnet.metadata.name, direction, BLOCKED_PRIORITY, match, "pass", {"tier": tier})
 

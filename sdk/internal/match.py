@@ -25,12 +25,12 @@ WIDTHS = {
     "arp.op": 16, "arp.spa": 32, "arp.tpa": 32, "arp.sha": 48, "arp.tha": 48,
     "icmp4.type": 8, "icmp4.code": 8, "icmp6.type": 8, "icmp6.code": 8,
     "tcp.src": 16, "tcp.dst": 16, "tcp.flags": 12, "udp.src": 16, "udp.dst": 16, "sctp.src": 16, "sctp.dst": 16,
-    "pkt.mark": 32, "ct_label.obs_point_id": 32, "ct_mark.blocked": 1,
+    "pkt.mark": 32, "ct_label.obs_point_id": 32,
 }  # fmt: skip
 FLAGS = frozenset(
     {"ip", "ip4", "ip6", "icmp", "icmp4", "icmp6", "tcp", "udp", "sctp", "arp", "rarp", "nd", "nd_ns", "nd_na", "nd_rs", "nd_ra"}
     | {"eth.bcast", "eth.mcast", "ip4.mcast", "ip6.mcast", "igmp", "mldv1", "mldv2", "vlan.present"}
-    | {"ip.is_frag", "ip.later_frag", "ip.first_frag", "flags.loopback"}
+    | {"ip.is_frag", "ip.later_frag", "ip.first_frag", "flags.loopback", "ct_mark.blocked"}
     | {f"ct.{state}" for state in ("trk", "new", "est", "rel", "rpl", "inv", "dnat", "snat")}
 )
 # OVN tests these only for equality, or only positively, and leaves out a rule that does otherwise (ovn-sb(5), "nominal").

@@ -77,7 +77,7 @@ MISTAKES = {
     "tcp.dst == 99999": "does not fit",
 }
 FOR_OVN_TO_SAY = [
-    "reg0[3] == 1", "ct_mark.blocked == 1", "ip4.src[0..7] == 1", "ip4.src == 10.0.0.0/255.0.0.0", "nd.target == fd00::1",
+    "reg0[3] == 1", "ct_mark.natted == 1", "ip4.src[0..7] == 1", "ip4.src == 10.0.0.0/255.0.0.0", "nd.target == fd00::1",
     "ip4.src == ^OWN", "ip.frag == 1", "rarp.op == 1", "flags.force_snat_for_lb", "something_new == 1",
 ]  # fmt: skip
 
