@@ -56,7 +56,7 @@ class Probes:
         self._processes = {
             machine: subprocess.Popen(argv, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True) for machine, argv in commands.items()
         }
-        self._at_once = 4 if cluster.plan.machines else 60  # requests of each probe; emulated guests lose more than a few
+        self._at_once = 4 if cluster.plan.machines else 40  # requests of each probe; emulated guests lose more than a few
         self._tokens = (f"{number:016}" for number in count())
 
     def close(self) -> None:
@@ -71,10 +71,12 @@ class Probes:
     def claim(self, end: End, interface: str) -> None:
         self._call(end.machine, "claim", end.space, interface, [*end.addresses.values()])
 
-    def ask(self, requests: Sequence[Request]) -> list[Outcome]:
+    def ask(self, requests: Sequence[Request], *, gently: bool = False) -> list[Outcome]:
+        """*gently*: fewer at once. A userspace switch that is too busy to cache its flows stays so while the load lasts."""
+        at_once = max(self._at_once // 5, 2) if gently else self._at_once
         tokens = [next(self._tokens) for _ in requests]
         work = ((request.client, (*request.words(token), request.size)) for request, token in zip(requests, tokens, strict=True))
-        failures = {token: failure for answer in self._spread("ask", work, self._at_once) for token, failure in answer.items()}
+        failures = {token: failure for answer in self._spread("ask", work, at_once) for token, failure in answer.items()}
         seen = self.collect()
         return [Outcome(failures[token], seen.get(token, {})) for token in tokens]
 

@@ -6,6 +6,8 @@ The tests of a batch run in their order on one network.
 from __future__ import annotations
 
 from collections.abc import Callable, Iterator, Sequence
+from itertools import combinations
+from random import Random
 
 import pytest
 
@@ -14,7 +16,7 @@ from tests.e2e.paths import changes
 from tests.e2e.paths.model import Case, all_cases
 from tests.e2e.paths.network import Network
 from tests.e2e.paths.probes import Outcome
-from tests.e2e.paths.report import report
+from tests.e2e.paths.report import report, values
 from tests.e2e.paths.site import Site
 from tests.e2e.paths.table import covering
 from tests.e2e.paths.traces import disagreements
@@ -34,13 +36,23 @@ def batch(cluster: Cluster, request: pytest.FixtureRequest) -> Iterator[Batch]:
         yield site, pairs
 
 
+def cases_to_ask(site: Site) -> list[Case]:
+    """All on demand. Otherwise enough that any three of their values meet which meet in some case."""
+    cases, met, chosen = all_cases(site), set[tuple[str, ...]](), []
+    for case in Random(0).sample(cases, len(cases)):
+        if FULL or not case.sources or not met.issuperset(combinations(values(case), 3)):
+            met.update(combinations(values(case), 3))
+            chosen.append(case)
+    return chosen
+
+
 def wrong_ones(site: Site, cases: Sequence[Case]) -> list[tuple[Case, str]]:
     """Those of *cases* that are wrong in every round, and those about which a trace says something else."""
     outcomes: dict[int, Outcome] = {}
     left = list(range(len(cases)))
     site.cluster.northbound("--wait=hv", "sync")
-    for _ in range(ROUNDS):
-        outcomes |= zip(left, site.probes.ask([cases[index].request for index in left]), strict=True)
+    for number in range(ROUNDS):
+        outcomes |= zip(left, site.probes.ask([cases[index].request for index in left], gently=number > 0), strict=True)
         left = [index for index in left if cases[index].fault(outcomes[index])]
     small = [index for index, case in enumerate(cases) if not case.request.size]  # a trace knows no sizes
     untrue = disagreements(site, [cases[index] for index in small], [outcomes[index] for index in small])
@@ -55,7 +67,7 @@ def follow_changes(site: Site, pairs: changes.Pairs) -> dict[str, float]:
 
 def test_requests_and_replies_arrive(batch: Batch) -> None:
     site, _ = batch
-    cases = all_cases(site)
+    cases = cases_to_ask(site)
     wrong = wrong_ones(site, cases)
     assert not wrong, report(wrong, cases)
 
@@ -74,6 +86,6 @@ def test_each_kind_of_rule_changes_by_itself(batch: Batch, record: Callable[[str
 def test_they_arrive_under_policies(batch: Batch) -> None:
     site, _ = batch
     wrong = changes.add_policies(site)
-    cases = all_cases(site)
+    cases = cases_to_ask(site)
     wrong += wrong_ones(site, cases)
     assert not wrong, report(wrong, cases)
