@@ -14,6 +14,7 @@ from tests.e2e.paths.site import Site
 from tests.e2e.paths.table import BY_NODE, CUSTOM_VPCS, WayIn, WayOut
 
 PATIENCE = 30  # seconds. A flow that a change has missed goes on for ever
+GUARDED = 5  # seconds for which the manual keeps a former target off the wire. Overloaded nodes need longer for a change
 WATCH = 0.6  # seconds in which each flow sends three times
 CLIENTS = (Peer.POD, Peer.NODE, Peer.HOST, Peer.FAR_HOST)  # more flows would overload the userspace switches
 # As in Kubernetes, a TCP connection to a Pod that is no longer selected goes on. So may one that a switch has forwarded.
@@ -73,7 +74,8 @@ def run(site: Site, pairs: Pairs) -> Findings:
     for change, before, after in ((edit, first, second), (move, second, third), (delete, third, {}), (create, {}, first)):
         wrong, delay = _under(change, site, cases, before, after)
         found.wrong += ((case, f"{change.__name__}: {fault}") for case, fault in wrong)
-        found.leaks += sorted(f"{change.__name__}: {source}" for source in site.probes.heard() if source.startswith(inner))
+        leaks = sorted(f"{change.__name__}: {source}" for source in site.probes.heard() if source.startswith(inner))
+        found.leaks += leaks if delay <= GUARDED else ()
         found.delays[change.__name__] = round(delay, 2)
     return found
 

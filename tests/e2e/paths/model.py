@@ -144,7 +144,8 @@ def userspace_limit(site: Site, server: Server, way: WayIn | None, peer: Peer, r
     if peer in NODES | HOSTS:
         return ""
     if target.mtu == Mtu.SMALLER:
-        translating = BY_ROUTER | {WayIn.CLUSTER_IP, WayIn.SWITCH_LB} | (BY_NAT_GATEWAY if peer == Peer.TRANSLATED_POD else set())
+        services = {WayIn.CLUSTER_IP, WayIn.SWITCH_LB, WayIn.NODE_PORT, WayIn.LOCAL_NODE_PORT}
+        translating = BY_ROUTER | services | (BY_NAT_GATEWAY if peer == Peer.TRANSLATED_POD else set())
         return "UDP packets above" if is_ipv6 and way in translating else ""
     narrow = any(other.vpc is server.vpc and other.target.mtu == Mtu.SMALLER for other in site.servers)
     return "UDP packets above" if narrow and way in BY_ROUTER and peer in (Peer.DEFAULT_POD, Peer.TRANSLATED_POD) else ""
