@@ -404,7 +404,11 @@ async def test_pods_of_the_default_vpc_answer_hosts_nodes_and_pods(site: Site) -
     assert [(await answer_to(flow)).partition(" ")[0] for flow in flows] == ["web", "client", "web"]
     await live.apply(manifest("OvnFip", "fip", ipName="client.d"), forward("port", "web.d", 53))
     await tell_node(live)
-    assert [(await answer_to(flow)).partition(" ")[0] for flow in flows] == ["client", "web", "client"]
+    for _ in range(100):  # the agent of an emulated guest needs seconds for its rules
+        if (answering := [(await answer_to(flow)).partition(" ")[0] for flow in flows]) == ["client", "web", "client"]:
+            break
+        await asyncio.sleep(0.2)
+    assert answering == ["client", "web", "client"]
 
 
 async def tell_node(live: LiveCluster) -> None:
