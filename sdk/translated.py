@@ -2,7 +2,7 @@
 
 The router then forgets its connections, and takes what their pods still send for traffic that the Vpc routes without NAT. Nothing in such a
 packet tells the two apart. So the external switch drops what a former target sends with its own address, for a few seconds. It goes on
-dropping TCP for as long as a pod repeats a segment, but only from sources that are not routed without NAT there.
+for longer with sources that are not routed without NAT there.
 
 Nodes hear of a change at different moments, so a target's node may send replies by the Vpc's routes while the gateway node translates the
 requests. The router's other external ports drop these for as long as the translation exists.
@@ -24,7 +24,7 @@ from ovnloom.sdk.internal.ovn.reserved import reserve_priority
 __all__ = ["ExternalPort", "Guard", "external_ports"]
 
 _SECONDS = 5.0  # for all nodes to hear of a change
-_TCP_GIVES_UP = 1000.0  # seconds: Linux repeats a segment for 15 minutes
+_NOT_ROUTED_SECONDS = {"tcp": 1000.0, "udp": 60.0}  # Linux repeats a segment for 15 minutes, and an overloaded node hears late
 _PRIORITY = reserve_priority("ACL", 31510, "inner addresses that NAT has missed")
 
 
@@ -59,8 +59,10 @@ class Guard(NamedTuple):
         match = f"{protocol}.src == {port}" if protocol else ""
         for rows, elements in self._drops(self.ports, targets, match):
             yield Tombstone(front, _SECONDS, rows, elements)
-        for rows, elements in self._drops(self._own, targets, match or "tcp", not_routed=True) if protocol in ("", "tcp") else ():
-            yield Tombstone(front, _TCP_GIVES_UP, rows, elements)
+        for transport, seconds in _NOT_ROUTED_SECONDS.items():
+            if protocol in ("", transport):
+                for rows, elements in self._drops(self._own, targets, match or transport, not_routed=True):
+                    yield Tombstone(front, seconds, rows, elements)
 
     def elsewhere(self, view: View, targets: Collection[str], protocol: str = "", port: int = 0) -> Iterator[Row | SetElement]:
         """Return these beside policies that send all replies of *targets*, or of their *port*, to the Subnet."""

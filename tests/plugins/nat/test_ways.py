@@ -238,3 +238,15 @@ def test_a_restart_deletes_many_tombstones_without_approval(cluster: FakeCluster
     cluster.delete(OVN_DNAT_RULES, "d")
     assert len(cluster.rows("Address_Set")) > 60
     assert not any(name.startswith("untranslated.") for name in cluster.restarted().rows("Address_Set"))
+
+
+def test_udp_stays_off_the_wire_while_an_overloaded_node_catches_up(cluster: FakeCluster) -> None:
+    def guards() -> int:
+        return sum("udp.src == 8080" in row["match"] for row in cluster.rows("ACL").values())
+
+    cluster.apply(manifest("Vpc", "blue", extraExternalSubnets=[]), dnat(protocol="udp"))
+    cluster.delete(OVN_DNAT_RULES, "d")
+    cluster.elapse(30)
+    assert guards() == 1
+    cluster.elapse(31)
+    assert guards() == 0
