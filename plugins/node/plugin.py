@@ -29,12 +29,13 @@ from ovnloom.sdk import (
     readable,
     reserve_priority,
 )
-from ovnloom.sdk.names import ALLOCATED, CHASSIS, IP_ADDRESS, MAC_ADDRESS
+from ovnloom.sdk.names import ALLOCATED, CHASSIS, IP_ADDRESS, MAC_ADDRESS, in_ovn
 from ovnloom.sdk.ovn import southbound_of_environment
 from ovnloom.sdk.replies import marked_requests
 
 TO_NODES_PRIORITY = reserve_priority("Logical_Router_Policy", 30000, "traffic to nodes")
 RETURN_PRIORITY = reserve_priority("Logical_Router_Policy", 30100, "answers to the node that a connection came by")
+SERVICES_PRIORITY = reserve_priority("Logical_Router_Policy", 30120, "to Services without a load balancer, by the pod's node")
 EGRESS_PRIORITY = reserve_priority("Logical_Router_Policy", 29000, "the egress path of the cluster")
 # In a chain that the others jump to. OVN 25.03 matches a policy with several next hops in every chain, so these must outrank it.
 SAME_NODE_PRIORITY = reserve_priority("Logical_Router_Policy", 32761, "only after a jump from another policy: to the pod's own node")
@@ -77,6 +78,10 @@ class NodePlugin(Plugin):
         if isinstance(obj, Subnet) and obj.metadata.name == self.cluster.node_switch and obj.spec.cidr_block:
             yield from rows.return_policies(obj, self.cluster.router, RETURN_PRIORITY, EGRESS_PRIORITY, self.config.node_ports)
             yield from local_dns.router_policies(self.config.local_dns, self.cluster.router)
+        elif isinstance(obj, Subnet) and obj.spec.enable_lb is False:
+            subnet = view.applied_subnet(obj.metadata.name)
+            if subnet and subnet.on_router and in_ovn(subnet.spec.provider) and subnet.spec.vpc in ("", self.cluster.router):
+                yield from rows.service_policies(subnet, self.cluster.router, SERVICES_PRIORITY, self.cluster.service_cidr)
         if not isinstance(obj, Node):
             return
         name = obj.metadata.name

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
+from itertools import product
 
 from ovnloom.plugins.node.settings import FIRST_RETURN_PORT
 from ovnloom.sdk import (
@@ -30,6 +31,7 @@ from ovnloom.sdk.names import (
     distributed_blocks,
     node_addresses,
 )
+from ovnloom.sdk.net import networks
 
 RETURN_CHAIN = "home"  # a chain of router policies: each sends traffic of a node's pods to that node
 
@@ -92,6 +94,14 @@ def return_policies(join: Subnet, router: str, returns: int, gateways: int, node
             (returns, f"ip{family}.dst == ${node_addresses(family)} && ({ports})"),
             (gateways, f"ip{family}.src == ${distributed_blocks(family)}"),
         ):
+            yield _policy(router, {"priority": priority, "match": match, "action": "jump", "jump_chain": RETURN_CHAIN})
+
+
+def service_policies(subnet: Subnet, router: str, priority: int, service_cidr: str) -> Iterator[Row]:
+    """For a Subnet whose switch has no load balancers: kube-proxy on the pod's node gets Services, whatever egress path the pod has."""
+    for block, services in product(subnet.blocks, networks(service_cidr)):
+        if block.version == services.version:
+            match = f"ip{block.version}.src == {block} && ip{block.version}.dst == {services}"
             yield _policy(router, {"priority": priority, "match": match, "action": "jump", "jump_chain": RETURN_CHAIN})
 
 

@@ -255,8 +255,6 @@ class UnderlayPlugin(Plugin):
         overlay_blocks = [block for other in overlays for block in other.blocks]
         yield from return_paths(overlays, view, self.cluster)  # its pods ask a hostPort by the VLAN, and the router would answer directly
         yield from interconnection.policies([address for node in view.list(NODES) for address in node.internal_ips], overlay_blocks)
-        if interconnection.in_default_vpc and applied.spec.enable_lb is False:
-            yield from interconnection.service_policies(self.cluster.service_cidr)
 
     def _pod_state(self, pod: Pod, view: View) -> Iterator[Contribution]:
         """Annotates the pod with its VLAN and ProviderNetwork, and adds it to the address set of its Subnet's pods."""

@@ -138,15 +138,6 @@ class Interconnection(NamedTuple):
                     yield self._policy(TO_NEARBY_NODES_PRIORITY, f"{to_nodes} && {source} && {destination}")
                 yield from self._host_policies(block, gateway)
 
-    def service_policies(self, service_cidr: str) -> Iterator[Row]:
-        """Sends traffic for Services to the pod's node. For a Subnet whose switch has no load balancers."""
-        for service_block in net.networks(service_cidr):
-            for block in self.subnet.blocks:
-                if block.version == service_block.version:
-                    match = f"ip{block.version}.src == {block} && ip{block.version}.dst == {service_block}"
-                    action: dict[str, Value] = {"action": "jump", "jump_chain": NODE_EGRESS_CHAIN}
-                    yield self._policy_row(TO_VLAN_PRIORITY, match, action, {"subnet": self.subnet.metadata.name})
-
     def _host_policies(self, block: net.Network, gateway: str) -> Iterator[Row | SetElement]:
         """Keeps the path to hosts on the VLAN as it is without the router's port: they do not know it, and would reply elsewhere."""
         name, family, ip = self.subnet.metadata.name, block.version, f"ip{block.version}"

@@ -151,7 +151,8 @@ def test_overlay_only(cluster: FakeCluster) -> None:
 def test_services_by_nodes(cluster: FakeCluster) -> None:
     """With ``enableLb: false`` kube-proxy balances them, on the pod's node."""
     cluster.apply(subnet(u2oInterconnection=True, enableLb=False))
-    assert "29400 ip4.src == 10.70.0.0/24 && ip4.dst == 10.96.0.0/12 jump home" in policies(cluster)
+    jumps = {row["match"]: row["jump_chain"] for row in cluster.rows("Logical_Router_Policy").values() if row["priority"] == 30120}
+    assert jumps == {"ip4.src == 10.70.0.0/24 && ip4.dst == 10.96.0.0/12": {"home"}}
     assert not cluster.rows("Logical_Switch")["wire"]["load_balancer_group"]
     cluster.apply(pod("printer", "wire", annotations={IP_ADDRESS: "10.70.0.9"}))
     state = [*cluster.node_state(SubnetAgent), *cluster.pod_state(SubnetAgent, "printer", "wire")]
