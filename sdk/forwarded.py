@@ -33,6 +33,7 @@ __all__ = [
     "SUBNETS_BY_BALANCING",
     "Forwarded",
     "Rival",
+    "balancer_group",
     "filter_note",
     "filtered_by",
     "lost_in_userspace",
@@ -53,6 +54,10 @@ def _vpc_without_balancing(subnet: Subnet) -> list[str]:
     return [subnet.spec.vpc] if subnet.spec.enable_lb is False and subnet.on_router and in_ovn(subnet.spec.provider) else []
 
 
+def _vpc_off_router(subnet: Subnet) -> list[str]:
+    return [subnet.spec.vpc] if subnet.spec.enable_lb is not False and not subnet.on_router and in_ovn(subnet.spec.provider) else []
+
+
 def _vpc_with_mtu(subnet: Subnet) -> list[str]:
     return [subnet.spec.vpc] if subnet.spec.mtu > 0 and subnet.on_router else []
 
@@ -63,8 +68,23 @@ def _datapath(node: Node) -> list[str]:
 
 NODES_BY_DATAPATH = replace(NODES, indexes={**NODES.indexes, "datapath": _datapath})
 SUBNETS_BY_BALANCING = replace(
-    SUBNETS, indexes={**SUBNETS.indexes, "without balancing, in": _vpc_without_balancing, "with mtu, in": _vpc_with_mtu}
+    SUBNETS,
+    indexes={
+        **SUBNETS.indexes,
+        "without balancing, in": _vpc_without_balancing,
+        "off router, in": _vpc_off_router,
+        "with mtu, in": _vpc_with_mtu,
+    },
 )
+
+
+def balancer_group(vpc: str, view: View, *, routed: bool = False) -> RowKey:
+    """The group that puts a load balancer on the switches of *vpc*. The plugin ``service`` owns it.
+
+    *routed* leaves out VLANs on which the router has no port. Their Pods and gateways have no path to a backend in the overlay, so they
+    must ask an external address as other hosts do.
+    """
+    return RowKey("Load_Balancer_Group", f"routed-{vpc}" if routed and view.select(SUBNETS, "off router, in", vpc) else f"cluster-{vpc}")
 
 
 class _Peering(Fields):

@@ -7,6 +7,7 @@ from collections.abc import Container, Iterator
 from ovnloom.plugins.nat.decision import Translation
 from ovnloom.plugins.nat.rules import OvnDnatRule
 from ovnloom.sdk import SUBNETS, ClusterConfig, Contribution, Row, RowKey, SetElement, Subnet, Value, View
+from ovnloom.sdk.forwarded import balancer_group
 from ovnloom.sdk.names import HAIRPIN_IPS, in_ovn
 from ovnloom.sdk.routes import untracked_at_localnet
 
@@ -42,10 +43,7 @@ def dnat_rows(rule: OvnDnatRule, translation: Translation, view: View, cluster: 
     balancer = Row("Load_Balancer", {"name": rule.metadata.name, "protocol": rule.protocol, "vips": vips, "options": _OPTIONS})
     yield balancer
     yield SetElement(RowKey("Logical_Router", translation.vpc), "load_balancer", balancer.key)
-    if translation.vpc == cluster.router:
-        yield from _on_routed_switches(balancer.key, view, cluster)
-    elif any(_has_load_balancers(subnet, cluster) for subnet in view.scan(SUBNETS, "vpc", translation.vpc)):  # else there is no group
-        yield SetElement(RowKey("Load_Balancer_Group", f"cluster-{translation.vpc}"), "load_balancer", balancer.key)
+    yield from _on_switches(balancer.key, translation.vpc, view, cluster)
 
 
 def fip_for_pods(translation: Translation, view: View, cluster: ClusterConfig) -> Iterator[Contribution]:
@@ -57,18 +55,12 @@ def fip_for_pods(translation: Translation, view: View, cluster: ClusterConfig) -
         name = f"ovn-fip:{translation.rule.metadata.name}"
         balancer = Row("Load_Balancer", {"name": name, "vips": dict(translation.pairs), "options": _OPTIONS})
         yield balancer
-        yield from _on_routed_switches(balancer.key, view, cluster)
+        yield from _on_switches(balancer.key, translation.vpc, view, cluster)
 
 
-def _on_routed_switches(balancer: RowKey, view: View, cluster: ClusterConfig) -> Iterator[Contribution]:
-    """Leaves out VLANs on which the router has no port. Their Pods are external hosts to it, and have no way to the internal address."""
-    group = Row("Load_Balancer_Group", {"name": f"nat-{cluster.router}"})
-    yield group
-    yield SetElement(group.key, "load_balancer", balancer)
-    for found in view.select(SUBNETS, "vpc", cluster.router):
-        subnet = view.applied_subnet(found.metadata.name)
-        if subnet and subnet.on_router and _has_load_balancers(subnet, cluster):
-            yield SetElement(RowKey("Logical_Switch", subnet.metadata.name), "load_balancer_group", group.key)
+def _on_switches(balancer: RowKey, vpc: str, view: View, cluster: ClusterConfig) -> Iterator[SetElement]:
+    if any(_has_load_balancers(subnet, cluster) for subnet in view.scan(SUBNETS, "vpc", vpc)):  # else there is no group
+        yield SetElement(balancer_group(vpc, view, routed=True), "load_balancer", balancer)
 
 
 def _has_load_balancers(subnet: Subnet, cluster: ClusterConfig) -> bool:

@@ -2,9 +2,10 @@
 
 from __future__ import annotations
 
+from collections import defaultdict
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
 from contextlib import suppress
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from hashlib import sha256
 from typing import NamedTuple, TypeAlias
 
@@ -31,6 +32,7 @@ from ovnloom.plugins.service.model import (
 from ovnloom.plugins.service.template import Template
 from ovnloom.plugins.service.topology import Area, Client, Hints, clients, nearest
 from ovnloom.sdk import NAMESPACES, PODS, SUBNETS, AddressLease, Subnet, View, older_first
+from ovnloom.sdk.forwarded import balancer_group
 from ovnloom.sdk.names import LOGICAL_ROUTER, external_lease_name, in_ovn, pod_port
 from ovnloom.sdk.net import Address, span
 
@@ -47,6 +49,7 @@ class Target(NamedTuple):
     lease: AddressLease | None = None
     vpc: str = ""
     hints: Hints = NO_HINTS
+    node: str = ""
 
 
 class Backend(NamedTuple):
@@ -64,6 +67,8 @@ class Balancer:
     one *family*, and those of IPv6 are variables, too: ovn-nb(5), "Load_Balancer", ``options:template``.
 
     *cuts_connections*: those with a backend end when it is removed. UDP flows always do.
+
+    *routed*: it is only for switches on the Vpc's router.
     """
 
     name: str
@@ -75,6 +80,7 @@ class Balancer:
     family: int = 0
     variables: Mapping[str, Mapping[str, str]] = field(default_factory=dict, hash=False)
     cuts_connections: bool = False
+    routed: bool = False
 
 
 def rule_targets(rule: SwitchLbRule, view: View) -> list[Target]:
@@ -163,7 +169,8 @@ def _targets(piece: EndpointSlice, view: View, *, of_rule: bool) -> Iterator[Tar
                 if lease is None and of_rule:
                     lease, address = _further_address(endpoint, piece.metadata.namespace, where.version, view) or (None, where)
                 subnet = view.get(SUBNETS, lease.subnet) if lease else None
-                yield Target(address, ports, ready, draining, lease, subnet.spec.vpc if subnet else "", _hints(endpoint))
+                vpc = subnet.spec.vpc if subnet else ""
+                yield Target(address, ports, ready, draining, lease, vpc, _hints(endpoint), endpoint.node_name or "")
 
 
 def _hints(endpoint: Endpoint) -> Hints:
@@ -209,18 +216,33 @@ def service_balancers(
     *by_nodes*: pods of *vpc* reach their nodes. kube-proxy leaves no pod without an answer at a NodePort of its own node, but knows pods by
     one block of addresses, and most Subnets have another. So such NodePorts are balanced here.
     """
-    internal = () if service.spec.internal_traffic_policy == "Local" else service.cluster_addresses
     leased = lease.addresses if (lease := external_lease(service, view)) else ()  # these have balancers of their own
     external = [a for a in _externals(service, view, allowed) if str(a) not in leased]
+
+    families = {a.version for a in service.cluster_addresses} if by_nodes and service.has_local_node_ports else set[int]()
+    internal, ports, affinity = service.cluster_addresses, service.spec.ports, service.affinity
+    vips = len(ports) * (len({*internal, *external}) + len(families))
+    here = within_limit([t for t in found if t.vpc in ("", vpc)], vips, view)
+    name, apart = service_name(service.metadata), clients_with_hints(here, view, vips)
+    if service.is_node_local:
+        yield from build_balancers(f"{name}:local", ports, lambda _: service.cluster_addresses, here, affinity, clients(view), local=True)
+        internal = ()
 
     def addresses(port: ServicePort) -> Iterable[Address]:
         return (*internal, *(a for a in external if not _taken(service, a, port, view, allowed)))
 
-    families = {a.version for a in service.cluster_addresses} if by_nodes and service.has_local_node_ports else set[int]()
-    vips = len(service.spec.ports) * (len({*internal, *external}) + len(families))
-    here = within_limit([t for t in found if t.vpc in ("", vpc)], vips, view)
-    name, apart = service_name(service.metadata), clients_with_hints(here, view, vips)
-    yield from build_balancers(name, service.spec.ports, addresses, here, service.affinity, apart, node_ports=sorted(families))
+    has_vlans = bool(external or families) and balancer_group(vpc, view, routed=True) != balancer_group(vpc, view)
+    if routed := has_vlans and _in_overlay(here, view):
+        yield from build_balancers(name, ports, lambda _: internal, here, affinity, apart)
+        name, internal = f"{name}:routed", ()
+    for balancer in build_balancers(name, ports, addresses, here, affinity, apart, node_ports=sorted(families)):
+        yield replace(balancer, routed=routed)
+
+
+def _in_overlay(here: Collection[Target], view: View) -> bool:
+    """Whether some of *here* may be reached only through the router."""
+    subnets = (view.get(SUBNETS, target.lease.subnet) for target in here if target.lease)
+    return not here or any(subnet and subnet.routed_by_vpc for subnet in subnets)
 
 
 def external_lease(service: Service, view: View) -> AddressLease | None:
@@ -265,19 +287,24 @@ def build_balancers(
     affinity: int,
     apart: Sequence[Client] = (),
     node_ports: Sequence[int] = (),
+    *,
+    local: bool = False,
 ) -> Iterator[Balancer]:
-    """*apart*: clients to whom hints apply. *node_ports*: the families in which the pod's own node is one of the addresses."""
+    """*apart*: clients to whom hints apply, or with *local* only the endpoints on their own node.
+
+    *node_ports*: the families in which the pod's own node is one of the addresses.
+    """
     shared = places if affinity else list
     for protocol in PROTOCOLS:
         made, vips = f"{name}:{protocol.lower()}", dict[str, str]()
         templates = [Template(made, version) for version in (4, 6)] if apart or node_ports else []
         for port in ports:
             for vip in addresses(port) if port.protocol == protocol else ():
-                found = backends(here, port, vip.version, apart)
+                found = backends(here, port, vip.version, apart, local=local)
                 shares = [(area, ",".join(shared([socket(*b) for b in meant]))) for area, meant in found]
                 if len({text for _, text in shares}) == 1:
                     vips[socket(vip, port.port)] = shares[0][1]
-                else:
+                elif shares:
                     templates[vip.version == 6].add(vip, port.port, shares)
             for version in node_ports if port.protocol == protocol and port.node_port else ():
                 found = backends(here, port, version, apart)
@@ -290,8 +317,18 @@ def build_balancers(
                 yield Balancer(f"{made}:ipv{one.family}", protocol.lower(), affinity, one.vips, family=one.family, variables=one.variables)
 
 
-def backends(here: Iterable[Target], port: ServicePort, version: int, apart: Sequence[Client] = ()) -> list[tuple[Area, list[Backend]]]:
-    """Those that are ready, for each area that clients *apart* are in; if there is none, those that still serve while they end, for all."""
+def backends(
+    here: Iterable[Target], port: ServicePort, version: int, apart: Sequence[Client] = (), *, local: bool = False
+) -> list[tuple[Area, list[Backend]]]:
+    """Those that are ready, for each area that clients *apart* are in; if there is none, those that still serve while they end, for all.
+
+    With *local*, each node is an area that has only its own endpoints.
+    """
+    if local:
+        by_node = defaultdict[str, list[Target]](list)
+        for target in here:
+            by_node[target.node].append(target)
+        return [(Area(f"node {one.node}", [one]), backends(by_node[one.node], port, version)[0][1]) for one in apart]
     able = [(t, number) for t in here if t.address.version == version and (number := t.ports.get((port.name, port.protocol)))]
     ready = [e for e in able if e[0].ready]
     found = nearest(ready, lambda e: e[0].hints, apart) if ready else [(Area(), [e for e in able if e[0].draining])]

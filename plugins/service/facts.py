@@ -18,6 +18,7 @@ from ovnloom.plugins.service.balancing import (
 )
 from ovnloom.plugins.service.model import Service, SwitchLbRule, service_name
 from ovnloom.plugins.service.permitted import allowed_annotations
+from ovnloom.plugins.service.topology import clients
 from ovnloom.sdk import IPS, SUBNETS, ClusterConfig, NotYet, View
 from ovnloom.sdk.names import LOGICAL_ROUTER
 
@@ -35,8 +36,10 @@ def facts(service: Service, view: View, cluster: ClusterConfig) -> Iterator[str]
     for port in service.spec.ports:
         for vip in service.cluster_addresses:
             where = f"{socket(vip, port.port)}/{port.protocol.lower()}"
-            if service.spec.internal_traffic_policy == "Local":
-                yield f"{where} is left to kube-proxy on the pod's node, because of spec.internalTrafficPolicy: Local"
+            if service.is_node_local:
+                for area, chosen in backends(here, port, vip.version, clients(view), local=True):
+                    named = ", ".join(_named(one, here, view) for one in chosen)
+                    yield f"{where} from {area.name} goes to {named or 'nobody, because of spec.internalTrafficPolicy: Local'}"
                 continue
             shares = backends(here, port, vip.version, apart)
             for area, chosen in sorted(shares, key=lambda share: (not share[0].name, share[0].name)):

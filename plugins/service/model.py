@@ -117,6 +117,11 @@ class Service(Object):
         return tuple(dict.fromkeys(a for a in sloppy_addresses(found) if a.version in families))
 
     @property
+    def is_node_local(self) -> bool:
+        """Whether a pod gets only the endpoints on its own node at the ClusterIP."""
+        return self.spec.internal_traffic_policy == "Local"
+
+    @property
     def has_local_node_ports(self) -> bool:
         """Whether a node's own endpoints alone answer at its NodePorts, unless a pod of the node asks."""
         return self.spec.external_traffic_policy == "Local" and any(port.node_port for port in self.spec.ports)
@@ -238,6 +243,7 @@ class Endpoint(msgspec.Struct, rename="camel"):
     conditions: Conditions = msgspec.field(default_factory=Conditions)
     target_ref: Reference | None = None
     hints: EndpointHints | None = None
+    node_name: str | None = None
 
 
 class EndpointPort(msgspec.Struct, rename="camel"):
@@ -295,6 +301,7 @@ SERVICES: Kind[Service] = Kind(
         "own address": _own_addresses,
         "external port": _external_ports,
         "local node ports": _local_node_ports,
+        "node local": lambda service: ["true"] if service.is_balanced and service.is_node_local else [],
         "with ingress": lambda service: ["true"] if service.status.load_balancer.ingress and service.is_balanced else [],
     },
 )

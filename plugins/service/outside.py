@@ -6,6 +6,7 @@ The plugin that requested the addresses attaches them to a router. It finds them
 from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
+from dataclasses import replace
 
 from ovnloom.plugins.service import rows
 from ovnloom.plugins.service.balancing import Target, build_balancers, socket, within_limit
@@ -25,7 +26,7 @@ def contributions(
     addresses = [net.address(text) for text in lease.addresses]
     reachable = within_limit(_behind_router(targets, vpc, view, node_switch), len(ports) * len(addresses), view)
     for balancer in build_balancers(f"{name}:outside", ports, lambda port: addresses, reachable, service.affinity):
-        yield from rows.balancer_rows(balancer, vpc)
+        yield from rows.balancer_rows(replace(balancer, routed=True), vpc, view)
         yield MapEntries(RowKey("Load_Balancer", balancer.name), "external_ids", {"vpc": vpc})
     yield from _draining(service, addresses, [target for target in reachable if not target.ready])
 

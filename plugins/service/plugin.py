@@ -30,6 +30,7 @@ from ovnloom.sdk import (
     Object,
     Plugin,
     Problem,
+    Row,
     SpecDefault,
     Subnet,
     View,
@@ -41,6 +42,7 @@ from ovnloom.sdk import (
     net,
     recorded_ip_object,
 )
+from ovnloom.sdk.forwarded import SUBNETS_BY_BALANCING, balancer_group
 from ovnloom.sdk.names import DEFAULT_PROVIDER, LOGICAL_ROUTER, LOGICAL_SWITCH
 from ovnloom.sdk.services import unchecked_endpoints
 from ovnloom.sdk.tenants import NOT_ALLOWED
@@ -56,7 +58,7 @@ class ServicePlugin(Plugin):
     @hookimpl
     def resource_kinds(self) -> Iterable[Kind[Object]]:
         announced = {"announced addresses": lambda subnet: ["true"] if subnet.spec.vlan and subnet.spec.enable_external_lb_address else []}
-        subnets = replace(SUBNETS, indexes={**SUBNETS.indexes, **announced})
+        subnets = replace(SUBNETS, indexes={**SUBNETS_BY_BALANCING.indexes, **announced})
         return [subnets, IPS, SERVICES, ENDPOINT_SLICES, SWITCH_LB_RULES, VIPS, NAMESPACES, NODES]
 
     @hookimpl
@@ -88,9 +90,10 @@ class ServicePlugin(Plugin):
             case Cluster():
                 # a group is of all Subnets of a Vpc, so none of them is its owner
                 vpcs = {subnet.spec.vpc or self.cluster.router for subnet in view.list(SUBNETS) if self._has_load_balancers(subnet, view)}
-                yield from (rows.group_row(vpc) for vpc in sorted(vpcs))
+                groups = {balancer_group(vpc, view, routed=routed) for vpc in vpcs for routed in (False, True)}
+                yield from (Row(group.table, {"name": group.key}) for group in sorted(groups))
                 by_nodes = bool(view.select(SERVICES, "local node ports", "true"))
-                if by_nodes or view.select(ENDPOINT_SLICES, "hinted", "true"):  # else nobody has variables
+                if by_nodes or view.select(ENDPOINT_SLICES, "hinted", "true") or view.select(SERVICES, "node local", "true"):
                     for client in clients(view):
                         yield rows.chassis_row(client.chassis)
                         if by_nodes:
@@ -111,7 +114,7 @@ class ServicePlugin(Plugin):
                     view.warn(message, NOT_ALLOWED)
                 allowed = partial(permitted.external, view=view, cluster=self.cluster)
                 for balancer in balancing.service_balancers(obj, found, vpc, view, allowed, by_nodes=vpc == self.cluster.router):
-                    yield from rows.balancer_rows(balancer, vpc)
+                    yield from rows.balancer_rows(balancer, vpc, view)
                 if lease := balancing.external_lease(obj, view):
                     yield from outside.contributions(obj, lease, found, vpc, view, self.cluster.node_switch)
                 else:
@@ -158,7 +161,7 @@ class ServicePlugin(Plugin):
         if spec.enable_lb is None and balancing.has_balancers(subnet, self.cluster.node_switch):
             yield SpecDefault(key_of(SUBNETS, subnet), "enableLb", True)
         if self._has_load_balancers(subnet, view):
-            yield rows.on_switch(name, spec.vpc or self.cluster.router)
+            yield from rows.on_switch(subnet, spec.vpc or self.cluster.router, view)
             if reason := self._why_no_dns(subnet, view):
                 view.warn(reason, "NoClusterDNS")
         if spec.vlan and spec.enable_external_lb_address:
@@ -194,7 +197,7 @@ class ServicePlugin(Plugin):
         yield from (ip_object(lease, pod=rule.service[1], namespace=rule.service[0], node="", pod_type="Vip") for lease in leases.values())
         yield from map(rows.health_check_replies, leases)
         for balancer in rows.rule_balancers(rule, found, vpc, leases):
-            yield from rows.balancer_rows(balancer, vpc)
+            yield from rows.balancer_rows(balancer, vpc, view)
 
     def _checked(self, rule: SwitchLbRule, view: View) -> Sequence[str]:
         """Subnets with backends whose health is watched: each asks from an address of its own. IPv4 only, as in Kube-OVN."""

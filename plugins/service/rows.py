@@ -35,24 +35,17 @@ from ovnloom.sdk import (
     SetElement,
     Subnet,
     Value,
+    View,
     key_of,
     reserve_priority,
 )
+from ovnloom.sdk.forwarded import balancer_group
 from ovnloom.sdk.names import HAIRPIN_IPS, LOGICAL_ROUTER, LOGICAL_SWITCH
 from ovnloom.sdk.net import Address
 
 # Kube-OVN's: asked every 5 s, an answer within 20 s, three in a row decide.
 HEALTH = {"timeout": "20", "interval": "5", "success_count": "3", "failure_count": "3"}
 HEALTH_REPLIES = reserve_priority("ACL", 31700, "replies to health checks, after load balancing")
-
-
-def group(vpc: str) -> RowKey:
-    return RowKey("Load_Balancer_Group", f"cluster-{vpc}")
-
-
-def group_row(vpc: str) -> Row:
-    key = group(vpc)
-    return Row(key.table, {"name": key.key})
 
 
 def chassis(name: str) -> RowKey:
@@ -71,11 +64,12 @@ def own_addresses(client: Client) -> MapEntries:
     return MapEntries(chassis(client.chassis), "variables", first)
 
 
-def on_switch(subnet: str, vpc: str) -> SetElement:
-    return SetElement(RowKey("Logical_Switch", subnet), "load_balancer_group", group(vpc))
+def on_switch(subnet: Subnet, vpc: str, view: View) -> Iterator[SetElement]:
+    for group in sorted({balancer_group(vpc, view), balancer_group(vpc, view, routed=subnet.on_router)}):
+        yield SetElement(RowKey("Logical_Switch", subnet.metadata.name), "load_balancer_group", group)
 
 
-def balancer_rows(made: Balancer, vpc: str) -> Iterator[Contribution]:
+def balancer_rows(made: Balancer, vpc: str, view: View) -> Iterator[Contribution]:
     """The row without its VIPs, which are said one by one: a change of one writes that one only."""
     options = {"reject": "true", "event": "false", "hairpin_snat_ip": " ".join(HAIRPIN_IPS.values())}
     if made.protocol == "udp" or made.cuts_connections:
@@ -94,7 +88,7 @@ def balancer_rows(made: Balancer, vpc: str) -> Iterator[Contribution]:
         yield MapEntries(key, "ip_port_mappings", {address: probe})
     for vip in made.checked:
         yield Row("Load_Balancer_Health_Check", {"vip": vip, "options": HEALTH}, ParentColumn(key, "health_check"))
-    yield SetElement(group(vpc), "load_balancer", key)
+    yield SetElement(balancer_group(vpc, view, routed=made.routed), "load_balancer", key)
 
 
 def vpc_annotation(service: Service, vpc: str) -> Annotations:

@@ -43,7 +43,7 @@ def _balanced(
     default = view.get(SUBNETS, cluster.default_subnet)
     from_pod = default is not None and any(block.contains(packet.source) for block in default.blocks)
     if internal:
-        only_local, masqueraded = spec.internal_traffic_policy == "Local", not from_pod
+        only_local, masqueraded = service.is_node_local, not from_pod
     elif spec.external_traffic_policy == "Local":
         masqueraded = str(packet.source) in node.internal_ips
         only_local = not from_pod and not masqueraded

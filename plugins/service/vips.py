@@ -41,8 +41,8 @@ def attached(vip: Vip, view: View, has_balancers: Callable[[Subnet], bool]) -> I
     for message in ATTACHED.exceeded_by(len(spec.attach_subnets)):
         view.warn(f"{message}; until then the first ones count", "TooLarge")
     for name in dict.fromkeys(spec.attach_subnets[: ATTACHED.most]):
-        if view.get_referenced(SUBNETS, name, vip):
-            yield rows.on_switch(name, own_subnet.spec.vpc)
+        if subnet := view.get_referenced(SUBNETS, name, vip):
+            yield from rows.on_switch(subnet, own_subnet.spec.vpc, view)
         else:
             view.warn(f"spec.attachSubnets: there is no Subnet {shown(name)}; create it, or take it out of the list")
 

@@ -39,6 +39,7 @@ class Peer(StrEnum):
     PEERED_POD = "Pod of the peered Vpc"
     DEFAULT_POD = "Pod of the default Vpc"
     TRANSLATED_POD = "Pod of another Vpc behind SNAT"
+    GATEWAY_POD = "Pod of another Vpc behind a gateway"
     OWN_NODE = "its node"
     NODE = "another node"
     HOST = "host on the VLAN"
@@ -165,6 +166,7 @@ def peers(site: Site, server: Server, way: WayIn) -> dict[Peer, End]:
     if place in CUSTOM_VPCS:
         everybody[Peer.DEFAULT_POD] = site.pod(network.default_vpc.clients[other])
     everybody[Peer.TRANSLATED_POD] = site.pod(translated_client(site, server).pod)
+    everybody[Peer.GATEWAY_POD] = site.pod(gateway_client(site, server).pod)
     if place in (Place.DEFAULT, Place.SECOND) and way == WayIn.ADDRESS:
         everybody[Peer.ROUTED_HOST] = site.routed_host
     if place == Place.DEFAULT:
@@ -180,11 +182,21 @@ def translated_client(site: Site, server: Server) -> Server:
     return next(client for client in site.network.translated_clients if client.vpc is not server.vpc)
 
 
+def gateway_client(site: Site, server: Server) -> Server:
+    """Both kinds of gateway have their turn."""
+    clients = [client for client in site.network.gateway_clients if client.vpc is not server.vpc]
+    return clients[0 if server.target.host == Host.GATEWAY else -1]
+
+
 def source_seen_by_pod(site: Site, server: Server, way: WayIn, peer: Peer, client: End) -> set[str]:
     """Empty if the manual does not promise that *peer* reaches the Pod this way."""
     place, nobody = server.target.place, set[str]()
     own = site.node_addresses(client.name) if peer in NODES else set(client.addresses.values())
     its_node = nobody if peer in HOSTS else site.node_addresses(client.machine)
+    if peer == Peer.GATEWAY_POD:  # like an external host
+        own = set(gateway_client(site, server).outside.values())
+        if way not in EXTERNAL | BY_NODE:
+            return nobody
     if peer == Peer.ITSELF:
         return source_seen_by_itself(site, server, way)
     if peer == Peer.ROUTED_HOST:  # its route leads to the worker

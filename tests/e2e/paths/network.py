@@ -38,6 +38,7 @@ TRANSLATED_CLIENTS = [
     Target(place, WayIn.ADDRESS, way_out, Policy.OTHERS, Mtu.USUAL, Host.WORKER)
     for place, way_out in ((Place.DEFAULT, WayOut.SNAT), (Place.OWN, WayOut.SNAT_RULE))
 ]
+GATEWAY_CLIENTS = [TRANSLATED_CLIENTS[-1]._replace(way_out=way_out) for way_out in (WayOut.NAT_GATEWAY, WayOut.EGRESS_GATEWAY)]
 U2O_CLIENT = Target(Place.U2O, WayIn.ADDRESS, WayOut.PHYSICAL, Policy.OTHERS, Mtu.USUAL, Host.WORKER)
 Addresses = Mapping[str, str]  # by family
 
@@ -147,6 +148,7 @@ class Network:
         self._by_kind: dict[tuple[Target, str], Server] = {}
         self.servers = [self._server(target) for target in targets]
         self.translated_clients = [self._pod_like(kind) for kind in TRANSLATED_CLIENTS]
+        self.gateway_clients = [self._pod_like(kind) for kind in GATEWAY_CLIENTS]
         self.u2o_client = self._pod_like(U2O_CLIENT)
         self.rules += [rule for server in self.servers for rule in self.way_in(server, server)]
 

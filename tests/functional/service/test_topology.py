@@ -49,13 +49,13 @@ async def test_a_pod_meets_the_endpoints_of_its_zone(ovn: Ovn) -> None:
         chassis.vsctl("set", "Interface", f"p{number}", f"options:tx_pcap={pcap(ovn, name)}")
     tcp, udp = ([Clients(bridge, protocol, family) for family in (4, 6)] for protocol in PROTOCOLS)
 
-    async def serve(**zones: str) -> None:
-        """Endpoints by the zones that they are for."""
+    async def serve(policy: str = "Cluster", **zones: str) -> None:
+        """Endpoints by the zones that they are for, or with the *policy* Local by their nodes."""
         slices = []
         for family in (0, 1):
-            ends = [endpoint(bridge.address(name).split(",")[family], name, zone=zone) for name, zone in zones.items()]
+            ends = [endpoint(bridge.address(name).split(",")[family], name, node=zone, zone=zone) for name, zone in zones.items()]
             slices.append(piece(*ends, of=LONG, name=f"web-{family}", ports=NUMBERS))
-        await bridge.apply(service(LONG, **BOTH, ports=PORTS), *slices)
+        await bridge.apply(service(LONG, **BOTH, ports=PORTS, internalTrafficPolicy=policy), *slices)
         chassis.flows()
 
     def met() -> set[str]:
@@ -73,6 +73,10 @@ async def test_a_pod_meets_the_endpoints_of_its_zone(ovn: Ovn) -> None:
     assert met() == {"y"}
     await serve(x="left")
     assert met() == {"x"}
+    await serve("Local", x="n2", y="n1")
+    assert met() == {"y"}
+    await serve("Local", x="n2")
+    assert not met()
     # its own endpoint
     await serve(a="right", x="left")
     ovn.appctl("vswitchd", "netdev-dummy/receive", "p0", tcp[0].packet(2))

@@ -60,8 +60,3 @@ def test_endpoints_of_another_vpc(world: FakeCluster) -> None:
 def test_no_endpoint_of_the_family(world: FakeCluster) -> None:
     world.apply(service(clusterIP="fd00:10:96::a"), piece(endpoint("192.0.2.7")))
     assert "[fd00:10:96::a]:80/tcp reaches nobody and is rejected: none of its endpoints has an IPv6 address" in said(world)
-
-
-def test_what_is_left_to_kube_proxy(world: FakeCluster) -> None:
-    world.apply(service(internalTrafficPolicy="Local"), piece(endpoint("192.0.2.7")))
-    assert "10.96.0.10:80/tcp is left to kube-proxy on the pod's node, because of spec.internalTrafficPolicy: Local" in said(world)

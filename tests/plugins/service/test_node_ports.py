@@ -6,11 +6,19 @@ from typing import Any
 
 import pytest
 
-from ovnloom.core.kube.kinds import NODES
+from ovnloom.core.config import ClusterConfig
+from ovnloom.core.kube.kinds import NODES, SUBNETS
+from ovnloom.plugins.node.plugin import NodePlugin
 from ovnloom.plugins.service.model import SERVICES
-from ovnloom.sdk.testing import FakeCluster
+from ovnloom.plugins.service.plugin import ServicePlugin
+from ovnloom.plugins.subnet.plugin import SubnetPlugin
+from ovnloom.plugins.underlay.plugin import UnderlayPlugin
+from ovnloom.plugins.vpc.plugin import VpcPlugin
+from ovnloom.sdk.testing import FakeCluster, pod
+from tests.plugins.conftest import NODE
 from tests.plugins.service.test_topology import node, variables
 from tests.plugins.service.words import endpoint, members, piece, service, vips
+from tests.plugins.underlay.objects import manifest
 
 A, B, SIX = "10.16.0.7", "10.16.0.8", "fd00:10:16::7"
 LOCAL = "default/web:tcp:ipv4"
@@ -73,3 +81,23 @@ def test_pods_of_other_vpcs_reach_no_nodes(nodes: FakeCluster) -> None:
     there["metadata"]["annotations"] = {"ovn.kubernetes.io/logical_router": "blue"}
     nodes.apply(there, piece(endpoint("10.50.0.7")))
     assert vips(nodes) and not variables(nodes) - {"node_ipv4", "node_ipv6"} and LOCAL not in nodes.rows("Load_Balancer")
+
+
+def test_a_vlan_without_a_router_port_asks_external_addresses_as_hosts_do() -> None:
+    nodes = FakeCluster(VpcPlugin, SubnetPlugin, NodePlugin, ServicePlugin, UnderlayPlugin, cluster=ClusterConfig(tenants="trusting"))
+    nodes.apply(NODE, manifest("ProviderNetwork", "net", defaultInterface="eth1"), manifest("Vlan", "v", id=10, provider="net"))
+
+    def on(switch: str) -> set[str]:
+        groups = {row.uuid: row["load_balancer"] for row in nodes.rows("Load_Balancer_Group").values()}
+        balancers = {row.uuid: row["vips"] for row in nodes.rows("Load_Balancer").values()}
+        attached = nodes.rows("Logical_Switch")[switch]["load_balancer_group"]
+        return {vip for group in attached for one in groups[group] for vip in balancers[one]}
+
+    everything = {"10.96.0.10:80", "192.0.2.7:80", "^node_ipv4:30080"}
+    nodes.apply(manifest("Subnet", "wire", vlan="v", cidrBlock="198.51.100.0/24", gateway="198.51.100.1"), pod("p"))
+    nodes.apply(by_node_port(externalIPs=["192.0.2.7"]), piece(endpoint("10.16.0.2", "p")))
+    assert (on("ovn-default"), on("wire")) == (everything, {"10.96.0.10:80"})
+    nodes.apply(piece(endpoint("198.51.100.9")))
+    assert on("ovn-default") == on("wire") == everything, "it reaches such endpoints"
+    nodes.delete(SUBNETS, "wire")
+    assert on("ovn-default") == everything and set(nodes.rows("Load_Balancer_Group")) == {"cluster-ovn-cluster"}

@@ -172,17 +172,6 @@ def test_announced_addresses_are_served_for_pods(world: FakeCluster) -> None:
     assert set(vips(world)) == {"10.96.0.10:80", "192.0.2.7:80", "192.0.2.9:80"}, "that is for clients outside of the cluster"
 
 
-def test_what_only_a_node_may_serve_is_left_to_it(world: FakeCluster) -> None:
-    """A packet to an address that no balancer has goes to the pod's node, whose kube-proxy knows its own endpoints."""
-    world.apply(service(externalIPs=["192.0.2.7"]), piece(endpoint("10.16.0.9")))
-    world.apply(service(externalIPs=["192.0.2.7"], internalTrafficPolicy="Local"))
-    assert vips(world) == {"192.0.2.7:80": "10.16.0.9:8080"}
-    world.apply(service(externalIPs=[], internalTrafficPolicy="Local"))
-    assert vips(world) == {}
-    world.apply(service(internalTrafficPolicy="Cluster"))
-    assert vips(world) == {"10.96.0.10:80": "10.16.0.9:8080"}
-
-
 def test_a_pod_with_the_address_of_its_node_is_an_endpoint(world: FakeCluster) -> None:
     host = pod("host", "default")
     host["spec"]["hostNetwork"] = True

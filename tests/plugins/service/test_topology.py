@@ -201,3 +201,13 @@ def test_it_is_explained(zones: FakeCluster) -> None:
         f"{VIP.replace(':80', ':80/tcp')} from zone b goes to {B}:8080",
         f"{VIP.replace(':80', ':80/tcp')} from elsewhere goes to {A}:8080, {B}:8080",
     ]
+
+
+def test_internal_traffic_policy_local_gives_each_node_its_own_endpoints(zones: FakeCluster) -> None:
+    ending = endpoint(C, node="n3", ready=False, serving=True, terminating=True)
+    zones.apply(service(internalTrafficPolicy="Local", externalIPs=["192.0.2.7"]), piece(endpoint(A, node="n2", zone="b"), ending))
+    assert met(zones, "default/web:local:tcp") == {"2": A, "3": C, "4": ""}
+    assert vips(zones) == {"192.0.2.7:80": f"{A}:8080"}, "the policy is about the ClusterIP"
+    assert f"{VIP}/tcp from node n4 goes to nobody, because of spec.internalTrafficPolicy: Local" in said(zones)
+    zones.apply(service(internalTrafficPolicy="Cluster", externalIPs=[]), piece(endpoint(A, node="n2")))
+    assert met(zones) == {"*": A} and not zones.rows("Chassis_Template_Var")
