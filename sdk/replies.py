@@ -28,6 +28,7 @@ __all__ = ["BY_GATEWAY_POD", "DIRECT", "marked_replies", "marked_requests", "ret
 _FROM_NODE = 0x10  # a request that a node has sent or forwarded to one of its own pods
 DIRECT = 0x20  # a reply to what came from the pod's node, or from its VLAN
 BY_GATEWAY_POD = 0x40  # a reply to what a pod has translated
+_VOID = 1  # a label that replaces another one; OVN takes 0 for none
 
 _TO_NODE = reserve_priority("Logical_Router_Policy", 31300, "replies to connections that came in through the pod's node")
 _TO_VLAN = reserve_priority("Logical_Router_Policy", 31301, "replies to connections that came in through the gateway of the pod's VLAN")
@@ -35,7 +36,7 @@ _LABELS = {
     DIRECT: reserve_priority("ACL", 9, "labels connections that come from the pod's node or VLAN; no verdict"),
     BY_GATEWAY_POD: reserve_priority("ACL", 11, "labels connections that come through a gateway's pod; no verdict"),
 }
-_NO_LABEL = reserve_priority("ACL", 10, "leaves connections from other Subnets to a VLAN without a label; no verdict")
+_NO_LABEL = reserve_priority("ACL", 10, "keeps these labels off connections that come from elsewhere")
 _MARKS = reserve_priority("QoS", 100, "marks by which replies go back the way the request came")
 _NODE_CHAIN = "home"  # of the plugin node: policies that send a pod's traffic to its node
 _WANTED = "ovnloom-return-paths"  # in ``external_ids`` of the nodes' switch: somebody needs ``marked_requests``
@@ -68,6 +69,10 @@ def marked_replies(subnet: Subnet, requests: str, mark: int, view: View) -> Iter
     yield _acl(subnet, _LABELS[mark], requests, {"action": "pass", "label": mark})
     # This matches nothing. It turns tracking on, and OVN commits what has passed a tier only if there is a later one.
     yield _acl(subnet, _LABELS[mark], "ip4 && ip6", {"action": "allow-related", "tier": 1})
+    if mark == BY_GATEWAY_POD:
+        # A UDP flow outlives the gateway's rule if the router translates its address now. Only a verdict changes the label of a connection.
+        stale = f'inport == "{view.subnet_ports(subnet)[1]}" && udp && ct.est && !ct_mark.blocked && ct_label.obs_point_id == {mark}'
+        yield _acl(subnet, _NO_LABEL, stale, {"action": "allow-related", "label": _VOID})
     yield _towards_router(subnet, f"ct.rpl && ct_label.obs_point_id == {mark}", mark, view)
 
 

@@ -2,17 +2,21 @@
 
 from __future__ import annotations
 
+from contextlib import suppress
+from socket import SOCK_DGRAM, socket
+
 import pytest
 
 from ovnloom.cli.trace import report
 from ovnloom.cli.trace.ends import TraceRequest
 from ovnloom.cli.trace.live import Database
+from ovnloom.plugins.natgateway.rules import DNAT_RULES
 from ovnloom.sdk.names import IP_ADDRESS, LOGICAL_SWITCH
 from ovnloom.sdk.testing import pod
 from tests.agent.node import need_node, sh
 from tests.agent.pod_network import apply as apply_in_pod
 from tests.functional.acl.tracing import Recorder
-from tests.functional.egressgateway.test_packets import PORT, attach, attach_on_vlan, seen_as, service, serving
+from tests.functional.egressgateway.test_packets import PORT, attach, attach_on_vlan, new_socket, seen_as, service, serving
 from tests.functional.ovn.conftest import Open
 from tests.functional.ovn_server import Ovn
 from tests.functional.vpc.site import site
@@ -24,7 +28,7 @@ from tests.plugins.vpc.objects import manifest, physical
 pytestmark = [pytest.mark.node, pytest.mark.ovn]
 
 HOST, EIP, LAN_IP = ("198.51.100.254", "2001:db8::254"), ("198.51.100.7", "2001:db8::7"), ("10.0.1.254", "fd00:1::254")
-OVN_FIP, LOAD_BALANCER = "198.51.100.20", "198.51.100.21"
+OVN_FIP, LOAD_BALANCER, MOVED = "198.51.100.20", "198.51.100.21", "198.51.100.22"
 PODS = {"web": 5, "own": 6, "balanced": 7, "backend": 200, "bare": 201}  # the SNAT rule has the first three
 
 
@@ -46,13 +50,15 @@ async def test_each_pod_is_seen_as_its_rule_says(ovn: Ovn, connect: Open) -> Non
         eip("one", 7),
         snat("web", "one", "10.0.1.0/25,fd00:1::/121"),
         dnat("backend", "one", PORT, "10.0.1.200,fd00:1::200", to=PORT),
+        dnat("flow", "one", PORT, "10.0.1.200", to=PORT, protocol="udp"),
         manifest("OvnEip", "own", v4Ip=OVN_FIP),
         manifest("OvnFip", "own", ovnEip="own", ipName="own.d"),
         *service("balanced", "d", "10.96.0.20", "10.0.1.7", **balancer),
     )
     assert not world.failures
     ovn.northd()
-    await recorder.write(await connect(ovn.remote("nb")))
+    session = await connect(ovn.remote("nb"))
+    await recorder.write(session)
     with site(ovn, f"{HOST[0]}/24", f"{HOST[1]}/64") as nodes, serving(nodes.outside):
         sh("ip", "netns", "exec", nodes.outside, "ethtool", "-K", "lan", "tx", "off")
         nodes.node(1)
@@ -73,3 +79,24 @@ async def test_each_pod_is_seen_as_its_rule_says(ovn: Ovn, connect: Open) -> Non
             comparison = tracer.desired(TraceRequest.read(source, f"{EIP[0]}:{PORT}"))
             await tracer.ask_southbound(comparison)
             assert comparison.agree and "desired from there: allowed, reaches backend.d" in report.text(comparison), report.text(comparison)
+
+        with new_socket(nodes.outside, MOVED, SOCK_DGRAM) as client, new_socket(backend, MOVED, SOCK_DGRAM) as server:
+            server.bind(("", PORT))
+            assert replying(client, server, EIP[0]) == replying(client, server, EIP[0]) == EIP[0]
+            world.delete(DNAT_RULES, "flow")
+            apply(world, manifest("OvnEip", "moved", v4Ip=MOVED), manifest("OvnFip", "moved", ovnEip="moved", ipName="backend.d"))
+            await recorder.write(session)
+            ovn.nbctl("--timeout=60", "--wait=hv", "sync")
+            assert replying(client, server, MOVED) == MOVED, "a UDP flow moves from the gateway to the router"
+
+
+def replying(client: socket, server: socket, address: str) -> str:
+    """The address from which *client* gets the reply of *server*, which it asks at *address*."""
+    client.settimeout(1)
+    server.settimeout(1)
+    for _ in range(10):
+        with suppress(OSError):
+            client.sendto(b"?", (address, PORT))
+            server.sendto(*server.recvfrom(9))
+            return str(client.recvfrom(9)[1][0])
+    return ""
