@@ -49,6 +49,7 @@ class Peer(StrEnum):
 
 
 PODS_OF_ITS_VPC, NODES = {Peer.NEIGHBOUR, Peer.POD, Peer.U2O_POD}, {Peer.OWN_NODE, Peer.NODE}
+PODS_OF_OTHER_VPCS = {Peer.DEFAULT_POD, Peer.TRANSLATED_POD, Peer.GATEWAY_POD}
 HOSTS = {Peer.HOST, Peer.U2O_HOST, Peer.FAR_HOST, Peer.ROUTED_HOST}
 
 
@@ -149,7 +150,7 @@ def userspace_limit(site: Site, server: Server, way: WayIn | None, peer: Peer, r
         translating = BY_ROUTER | services | (BY_NAT_GATEWAY if peer == Peer.TRANSLATED_POD else set())
         return "UDP packets above" if is_ipv6 and way in translating else ""
     narrow = any(other.vpc is server.vpc and other.target.mtu == Mtu.SMALLER for other in site.servers)
-    return "UDP packets above" if narrow and way in BY_ROUTER and peer in (Peer.DEFAULT_POD, Peer.TRANSLATED_POD) else ""
+    return "UDP packets above" if narrow and way in BY_ROUTER and peer in PODS_OF_OTHER_VPCS else ""
 
 
 def peers(site: Site, server: Server, way: WayIn) -> dict[Peer, End]:
@@ -214,7 +215,7 @@ def source_seen_by_pod(site: Site, server: Server, way: WayIn, peer: Peer, clien
         return {Peer.PEERED_POD: nobody, Peer.DEFAULT_POD: its_node}.get(peer, own)
     if way in BY_NODE:
         front_node = site.node_addresses(site.front_node(server))
-        if peer in PODS_OF_ITS_VPC:
+        if peer in PODS_OF_ITS_VPC or (peer == Peer.GATEWAY_POD and place in ON_VLANS):  # the gateway's switch may balance it
             return own | its_node | front_node
         replies_pass_the_node = place not in ON_VLANS and server.target.way_out not in BY_GATEWAY_NODES
         return own if way != WayIn.NODE_PORT and replies_pass_the_node else front_node
