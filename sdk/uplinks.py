@@ -8,6 +8,7 @@ from typing import Any, NamedTuple
 
 import msgspec
 
+from ovnloom.core.base import net
 from ovnloom.core.kube.kinds import NETWORK_ATTACHMENT_DEFINITIONS, NODES, Node, Pod, Subnet
 from ovnloom.core.kube.names import CHASSIS, in_ovn
 from ovnloom.core.kube.pod_config import POD_CONFIGS
@@ -25,6 +26,7 @@ __all__ = [
     "mtu_options",
     "provider_network",
     "why_node_is_cut_off",
+    "why_own_node_is_unreachable",
     "why_pod_is_cut_off",
 ]
 
@@ -117,6 +119,21 @@ def why_pod_is_cut_off(pod: Pod, subnet: Subnet, view: View) -> str:
         for interface in config.spec.interfaces:
             if interface.subnet == subnet.metadata.name and interface.name in config.status.no_carrier:
                 return f"{interface.nic or 'the NIC'} of node {node.metadata.name} has no carrier"
+    return ""
+
+
+def why_own_node_is_unreachable(pod: Pod, subnet: Subnet, view: View, address: net.Address | None = None) -> str:
+    """A message if *pod* has a macvlan in *subnet*, and its node has *address*, or any of its own, there too; else empty.
+
+    Linux passes no frames between a macvlan and its parent device.
+    """
+    node = None if in_ovn(subnet.spec.provider) or external_link(subnet, view).definition else view.get(NODES, pod.spec.node_name)
+    for own in map(net.address, filter(net.is_address, node.internal_ips if node else ())):
+        if address in (None, own) and any(block.contains(own) for block in subnet.blocks):
+            return (
+                f"no traffic passes between Pod {pod.metadata.name} and {own}, because a macvlan does not reach its own node; "
+                "use a Subnet with a Vlan, or another network than that of the nodes"
+            )
     return ""
 
 

@@ -11,6 +11,7 @@ from ovnloom.plugins.egressgateway.replicas import Replica, active_replicas, rep
 from ovnloom.plugins.egressgateway.statuses import no_replica_message
 from ovnloom.plugins.egressgateway.tenancy import selects_namespace
 from ovnloom.sdk import PODS, SUBNETS, Arrival, ClusterConfig, Hop, Pod, View, net, selectors
+from ovnloom.sdk.uplinks import why_own_node_is_unreachable
 
 
 def of_pod(pod: Pod, view: View, cluster: ClusterConfig) -> Iterator[str]:
@@ -72,6 +73,8 @@ def _passed_on(packet: Arrival, setup: Setup, replica: Replica, view: View) -> H
         return Hop(f"{who} lets in only traffic to sources with snat: false", dropped=True)
     if packet.source.version not in setup.families:
         return Hop(f"{who} has no egress for IPv{packet.source.version}", dropped=True)
+    if why := why_own_node_is_unreachable(replica.pod, setup.external, view, packet.destination):
+        return Hop(f"{who} drops it: {why}", dropped=True)
     sender = _holder(setup, packet.source, view)
     rule, source = rule_for(setup, packet.source, sender, view) or "no rule of its own", seen_as(setup, replica, packet.source)
     what = "keeps its source" if source == packet.source else f"translates its source to {source}"

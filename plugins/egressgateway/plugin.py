@@ -47,7 +47,7 @@ from ovnloom.sdk import (
 )
 from ovnloom.sdk.names import CONFIGURED_BY
 from ovnloom.sdk.replies import return_paths
-from ovnloom.sdk.uplinks import VLANS
+from ovnloom.sdk.uplinks import VLANS, why_own_node_is_unreachable
 from ovnloom.sdk.workloads import DEPLOYMENTS
 
 
@@ -101,7 +101,9 @@ class EgressGatewayPlugin(Plugin):
         errors = [error for error in dict.fromkeys([*decision.messages, *view.errors_of(key), *view.warnings_of(key)]) if error != note]
         replicas = replicas_of(decision.setup, view, self.cluster) if decision.setup else []
         waiting = list(statuses.waiting_for(decision.setup, replicas, self._image(obj, view), view)) if decision.setup else []
-        notes = decision.setup.note if decision.setup else "", *(replica.filtered_by for replica in replicas[:1])
+        notes = [decision.setup.note if decision.setup else "", *(replica.filtered_by for replica in replicas[:1])]
+        if (setup := decision.setup) and setup.vpc != self.cluster.router:  # the default Vpc reaches nodes without the gateway
+            notes += (why_own_node_is_unreachable(replica.pod, setup.external, view) for replica in replicas[:1])
         return statuses.status(obj, replicas, errors, waiting, "; ".join(filter(None, notes)), view)
 
     @hookimpl

@@ -14,6 +14,7 @@ from ovnloom.plugins.natgateway.replicas import Replica, replicas_of
 from ovnloom.plugins.natgateway.rules import RULES, IptablesSnatRule, NatMapping, Rule, in_effect, kind_and_name, rules_of_gateway
 from ovnloom.sdk import PODS, Arrival, ClusterConfig, Hop, Pod, View, net
 from ovnloom.sdk.names import in_ovn
+from ovnloom.sdk.uplinks import why_own_node_is_unreachable
 
 
 def of_gateway(obj: VpcNatGateway, view: View, cluster: ClusterConfig) -> Iterator[str]:
@@ -92,6 +93,8 @@ def hop(packet: Arrival, view: View, cluster: ClusterConfig, *, filtered: bool) 
         replica = replica or replicas[0]
         tables, rules = _tables(gateway, view)
         by, external_port = f"VpcNatGateway {gateway.name}, {_where(replica)}", _external_port(gateway, replica, view)
+        if why := why_own_node_is_unreachable(replica.pod, gateway.external, view, packet.destination if from_vpc else packet.source):
+            return Hop(f"{by}: {why}", dropped=True)
         if has_address:
             return replace(_inbound(packet, replica, tables, rules, by, from_vpc=from_vpc), received_at=external_port)
         onward = replace(packet, port_name=external_port)

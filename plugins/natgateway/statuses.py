@@ -16,6 +16,7 @@ from ovnloom.plugins.natgateway.replicas import Replica, replicas_of
 from ovnloom.plugins.natgateway.rules import FIP_RULES, SNAT_RULES, IptablesSnatRule, Rule, as_status, kind_of
 from ovnloom.sdk import PODS, ClusterConfig, Invalid, Key, Problem, View, Warn, config_of, key_of, net
 from ovnloom.sdk.routes import ROUTED_VPCS, external_subnets, static_routes, untranslated_note
+from ovnloom.sdk.uplinks import why_own_node_is_unreachable
 
 
 def of_gateway(obj: VpcNatGateway, view: View, cluster: ClusterConfig) -> Mapping[str, object]:
@@ -50,7 +51,8 @@ def of_gateway(obj: VpcNatGateway, view: View, cluster: ClusterConfig) -> Mappin
     serving = sum(replica.can_serve for replica in replicas)
     reasons = "".join(f"; {replica.why_cut_off}" for replica in replicas if replica.why_cut_off)
     note = f"{serving} of {spec.replicas} replicas can serve{reasons}" if serving < spec.replicas else ""
-    note = "; ".join(filter(None, (note, *(replica.filtered_by for replica in replicas[:1]), _missing_snat(gateway, view))))
+    limits = [text for one in replicas[:1] for text in (one.filtered_by, why_own_node_is_unreachable(one.pod, gateway.external, view))]
+    note = "; ".join(filter(None, (note, *limits, _missing_snat(gateway, view))))
     return status | _readiness(key, problem or qos_error or _why_not_serving(gateway, replicas, view), view, note)
 
 

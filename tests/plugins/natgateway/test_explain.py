@@ -17,7 +17,7 @@ from ovnloom.plugins.natgateway.model import EIPS, GATEWAYS
 from ovnloom.sdk import PODS
 from ovnloom.sdk.names import IP_ADDRESS, LOGICAL_SWITCH
 from ovnloom.sdk.testing import FakeCluster, pod
-from tests.plugins.natgateway.objects import POD, SYSTEM, dnat, eip, fip, policy, serving, snat
+from tests.plugins.natgateway.objects import POD, SYSTEM, apply, dnat, eip, fip, policy, serving, snat
 
 BY = f"VpcNatGateway gw, Pod {SYSTEM}/{POD} on n1"
 
@@ -70,3 +70,14 @@ def test_hook_trace_follows_a_packet_through_the_gateway(cluster: FakeCluster, s
 
 def test_a_trace_to_a_port_without_a_rule_says_so(cluster: FakeCluster) -> None:
     assert f"verdict: dropped: {BY}: no rule forwards port 81/tcp" in report.text(traced(cluster, "203.0.113.9", "198.51.100.7:81"))
+
+
+def test_a_macvlan_does_not_reach_its_own_node() -> None:
+    cluster = serving(pod("web", annotations={LOGICAL_SWITCH: "web"}), eip("one", 7), snat("wide", "one", "10.0.1.0/24"))
+    for name, address in (("n1", "198.51.100.41"), ("n2", "198.51.100.42")):
+        status = {"addresses": [{"type": "InternalIP", "address": address}]}
+        apply(cluster, {"apiVersion": "v1", "kind": "Node", "metadata": {"name": name}, "status": status})
+    message = "and 198.51.100.41, because a macvlan does not reach its own node"
+    assert message in cluster.get(GATEWAYS, "gw").status.conditions[0]["message"]
+    assert message in report.text(traced(cluster, "default/web", "198.51.100.41:22"))
+    assert "macvlan" not in report.text(traced(cluster, "default/web", "198.51.100.42:22"))
