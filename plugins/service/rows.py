@@ -131,7 +131,8 @@ def rule_balancers(rule: SwitchLbRule, found: Iterable[Target], vpc: str, leases
     addresses, ports = rule.addresses, rule.ports
     affinity = ClientIp().timeout_seconds if rule.spec.session_affinity == "ClientIP" else 0
     for built in build_balancers(f"switch-lb-rule:{rule.metadata.name}", ports, lambda port: addresses, here, affinity):
-        made = replace(built, cuts_connections=bool(rule.spec.endpoints))  # a selected pod that shuts down may finish its connections
+        # A selected pod that shuts down may finish its connections.
+        made = replace(built, cuts_connections=bool(rule.spec.endpoints), routed=rule.for_router)
         if probes and made.protocol in ("tcp", "udp"):
             own = [p for p in ports if p.protocol.lower() == made.protocol]
             yield replace(made, checked=tuple(socket(a, p.port) for p in own for a in addresses if a.version == 4), probes=probes)
