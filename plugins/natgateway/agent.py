@@ -143,7 +143,8 @@ def _routed_requests(gateway: GatewayEntry) -> NftChain:
     rules = []
     for router in sorted({route.gateway for route in gateway.routes if route.link == INTERNAL and route.gateway}):
         ip, field = ("ip", "ttl") if family_of(router) == 4 else ("ip6", "hoplimit")
-        rules.append(f"ct state new ct status dnat rt {ip} nexthop {router} {ip} {field} set {ROUTED_REQUEST_TTL}")
+        for packets in ("ct state new", "meta l4proto udp ct direction original"):
+            rules.append(f"{packets} ct status dnat rt {ip} nexthop {router} {ip} {field} set {ROUTED_REQUEST_TTL}")
     return NftChain("routed_requests", tuple(rules), "type filter hook postrouting priority mangle")
 
 

@@ -44,13 +44,17 @@ async def test_each_pod_is_seen_as_its_rule_says(ovn: Ovn, connect: Open) -> Non
     for name, number in PODS.items():
         notes = {LOGICAL_SWITCH: "web", IP_ADDRESS: f"10.0.1.{number},fd00:1::{number}"}
         world.apply(pod(name, "d", "n1", annotations=notes, labels={"app": name}))
+    world.apply(manifest("Subnet", "db", vpc="blue", cidrBlock="10.0.2.0/24,fd00:2::/64"))
+    world.apply(pod("far", "d", "n1", annotations={LOGICAL_SWITCH: "db", IP_ADDRESS: "10.0.2.5,fd00:2::5"}))
     balancer = {"type": "LoadBalancer", "loadBalancerClass": "ovnloom.io/ovn", "loadBalancerIP": LOAD_BALANCER}
     apply(
         world,
         eip("one", 7),
         snat("web", "one", "10.0.1.0/25,fd00:1::/121"),
         dnat("backend", "one", PORT, "10.0.1.200,fd00:1::200", to=PORT),
-        dnat("flow", "one", PORT, "10.0.1.200", to=PORT, protocol="udp"),
+        dnat("flow", "one", PORT, "10.0.2.5", to=PORT, protocol="udp"),
+        manifest("OvnEip", "far", v4Ip="198.51.100.23"),
+        manifest("OvnSnatRule", "far", ovnEip="far", vpcSubnet="db"),
         manifest("OvnEip", "own", v4Ip=OVN_FIP),
         manifest("OvnFip", "own", ovnEip="own", ipName="own.d"),
         *service("balanced", "d", "10.96.0.20", "10.0.1.7", **balancer),
@@ -63,7 +67,7 @@ async def test_each_pod_is_seen_as_its_rule_says(ovn: Ovn, connect: Open) -> Non
         sh("ip", "netns", "exec", nodes.outside, "ethtool", "-K", "lan", "tx", "off")
         nodes.node(1)
         apply_in_pod(f"/run/netns/{attach_on_vlan(nodes, world, POD, SYSTEM)[0]}", state(world))
-        web, own, balanced, backend, bare = (attach(nodes, world, name, "d") for name in PODS)
+        web, own, balanced, backend, bare, far = (attach(nodes, world, name, "d") for name in (*PODS, "far"))
         ovn.nbctl("--timeout=60", "--wait=hv", "sync")
         with serving(own), serving(balanced), serving(backend):
             for host, external in zip(HOST, EIP, strict=True):
@@ -80,11 +84,11 @@ async def test_each_pod_is_seen_as_its_rule_says(ovn: Ovn, connect: Open) -> Non
             await tracer.ask_southbound(comparison)
             assert comparison.agree and "desired from there: allowed, reaches backend.d" in report.text(comparison), report.text(comparison)
 
-        with new_socket(nodes.outside, MOVED, SOCK_DGRAM) as client, new_socket(backend, MOVED, SOCK_DGRAM) as server:
+        with new_socket(nodes.outside, MOVED, SOCK_DGRAM) as client, new_socket(far, MOVED, SOCK_DGRAM) as server:
             server.bind(("", PORT))
-            assert replying(client, server, EIP[0]) == replying(client, server, EIP[0]) == EIP[0]
+            assert {replying(client, server, EIP[0]) for _ in range(4)} == {EIP[0]}
             world.delete(DNAT_RULES, "flow")
-            apply(world, manifest("OvnEip", "moved", v4Ip=MOVED), manifest("OvnFip", "moved", ovnEip="moved", ipName="backend.d"))
+            apply(world, manifest("OvnEip", "moved", v4Ip=MOVED), manifest("OvnFip", "moved", ovnEip="moved", ipName="far.d"))
             await recorder.write(session)
             ovn.nbctl("--timeout=60", "--wait=hv", "sync")
             assert replying(client, server, MOVED) == MOVED, "a UDP flow moves from the gateway to the router"
