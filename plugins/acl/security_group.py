@@ -13,6 +13,7 @@ from msgspec.structs import replace
 from ovnloom.plugins.acl.matches import DIRECTIONS, FAMILIES, Direction, others_within
 from ovnloom.plugins.acl.model import words
 from ovnloom.plugins.acl.rows import INGRESS, acl, digested, from_itself
+from ovnloom.plugins.acl.switch_rows import keep_blocked
 from ovnloom.sdk import (
     PODS,
     SUBNETS,
@@ -320,6 +321,8 @@ def _attachment_rows(pod: Pod, lease: AddressLease, view: View, default_vpc: str
     if named:
         yield MapEntries(port, "external_ids", {"security_groups": "/".join(named), **associated})
     yield SetElement(RowKey("Port_Group", DENY_ALL_GROUP), "ports", port)
+    if not view.exists(SECURITY_GROUPS) and (subnet := view.applied_subnet(lease.subnet)):  # otherwise the Subnet has these rows
+        yield from keep_blocked(subnet, FIRST_TIER + 1)
     vpc = view.overlapping_vpc(lease.subnet) if named else ""
     for title in named:
         whole = group_name(title)

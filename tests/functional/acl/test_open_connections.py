@@ -10,6 +10,7 @@ import pytest
 from ovnloom.plugins.acl.admin import BANPS
 from ovnloom.plugins.acl.model import NETWORK_POLICIES
 from ovnloom.plugins.acl.plugin import AclPlugin
+from ovnloom.plugins.acl.security_group import GROUPS_ANNOTATION
 from ovnloom.sdk.testing import pod
 from tests.agent.conftest import Bed, a_node, bed
 from tests.functional.gateway.live import live_cluster
@@ -56,4 +57,4 @@ async def test_an_open_flow_follows_policies(bed: Bed) -> None:
         await live.ovn.delete(BANPS, "default")
         assert await is_blocked_by(subnet_acls(tracking, no_udp))
         await live.apply(subnet_acls(tracking))
-        assert await answer_to(flow)
+        assert await is_blocked_by(pod("web", "d", "node1", annotations={GROUPS_ANNOTATION: "missing"}))
