@@ -139,7 +139,7 @@ class LoadBalancerPlugin(Plugin):
             view.warn(str(error), error.reason)
             return
         yield from rows.attach_balancers(frontend)
-        yield from rows.reply_policies(service, frontend)
+        yield from rows.reply_policies(service, frontend, view, self.cluster)
         yield from notes(frontend.forwarded(service), view, self.cluster)
         yield from rows.against_leaks(frontend, view, self.cluster)
         yield from return_paths(frontend.backend_subnets(view), view, self.cluster)

@@ -10,6 +10,7 @@ from hashlib import sha256
 from ovnloom.plugins.loadbalancer.frontend import DRAINING_ROLE, PROTOCOLS, Backend, Frontend
 from ovnloom.plugins.loadbalancer.model import MAX_RANGES, Service
 from ovnloom.sdk import AddressLease, ClusterConfig, Contribution, Row, RowKey, SetElement, Value, View, net, reserve_priority, shown
+from ovnloom.sdk.routes import static_routes
 from ovnloom.sdk.translated import Guard, external_ports
 
 REPLIES_TO_SUBNET = reserve_priority("Logical_Router_Policy", 29417, "replies of a load balancer to hosts in its external Subnet")
@@ -31,7 +32,7 @@ def attach_balancers(frontend: Frontend) -> Iterator[Contribution]:
             yield _acl(frontend.lease, DRAINING, match, "drop")
 
 
-def reply_policies(service: Service, frontend: Frontend) -> Iterator[Contribution]:
+def reply_policies(service: Service, frontend: Frontend, view: View, cluster: ClusterConfig) -> Iterator[Contribution]:
     """Policies that send the backends' replies out through the port that the requests came in on.
 
     Routes are not enough, even if all lead there: the policy of an egress gateway or of the Vpc would take the replies.
@@ -57,8 +58,24 @@ def reply_policies(service: Service, frontend: Frontend) -> Iterator[Contributio
         }
         yield Row("Logical_Router_Policy", to_neighbours, policies)
         if gateway := _gateway(frontend, family):
+            if frontend.vpc != cluster.router and (inner := ", ".join(sorted(set(_behind_pods(frontend.vpc, family, view))))):
+                replies += f" && ip{family}.dst != {{{inner}}}"
             to_gateway: dict[str, Value] = {"priority": REPLIES, "match": replies, "action": "reroute", "nexthops": frozenset([gateway])}
             yield Row("Logical_Router_Policy", to_gateway, policies)
+
+
+def _behind_pods(vpc: str, family: int, view: View) -> Iterator[str]:
+    """The networks that *vpc* routes to a next hop in one of its Subnets, such as a VPN Pod. Their hosts ask a backend directly."""
+    for route in static_routes(vpc, view):
+        with suppress(ValueError):  # the plugin vpc reports it
+            block, hop = (net.sloppy_network(text if "/" in text else _alone(text)) for text in (route.cidr, route.next_hop_ip))
+            by_destination = route.policy != "policySrc" and block.prefix and block.version == family
+            if by_destination and any(subnet.routed_by_vpc for subnet in view.overlapping_subnets(vpc, [hop])):
+                yield str(block)
+
+
+def _alone(address: str) -> str:
+    return f"{address}/{128 if ':' in address else 32}"
 
 
 def against_leaks(frontend: Frontend, view: View, cluster: ClusterConfig) -> Iterator[Contribution]:
