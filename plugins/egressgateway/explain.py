@@ -33,6 +33,9 @@ def of_pod(pod: Pod, view: View, cluster: ClusterConfig) -> Iterator[str]:
         for address in map(net.address, lease.addresses):
             if not (rule := rule_for(setup, address, pod, view)):
                 continue
+            if not subnet.on_router:
+                yield f"VpcEgressGateway {gateway.full_name} has no effect on it: Subnet {lease.subnet} needs spec.u2oInterconnection"
+                break
             ways = [f"as {seen_as(setup, replica, address)} by Pod {replica.name} on node {replica.node}" for replica in local or chosen]
             way = f"it leaves {' or '.join(ways)}" if ways else no_replica_message(setup)
             message = f"its traffic from {address} goes to VpcEgressGateway {gateway.full_name} ({rule}), whatever the routes say: {way}"
