@@ -49,6 +49,10 @@ _NAMES_GROUPS = frozenset((GROUPS_ANNOTATION, NETWORKS, DEFAULT_NETWORK, CONFIGU
 # objects with rules for the pods that they select
 POLICY_KINDS: tuple[Kind[Any], ...] = (NETWORK_POLICIES, ANPS, BANPS, CNPS, SECURITY_GROUPS)
 POLICY_CLASSES = (NetworkPolicy, AdminPolicy, SecurityGroup)
+WITHOUT_BALANCING = (
+    "spec.enableLb: kube-proxy serves its Pods, so their egress policies must allow ClusterIPs, that of DNS too, "
+    "and the policies of endpoints see a node as the client; set it to true"
+)
 
 
 class AclPlugin(Plugin):
@@ -212,6 +216,8 @@ class AclPlugin(Plugin):
         if in_custom_vpc and enforced and view.applied_subnet(name):
             yield switch_rows.hairpin_acl(name)
         has_pods = in_ovn(spec.provider) and name != self.cluster.node_switch
+        if enforced and has_pods and spec.enable_lb is False and obj.on_router and not in_custom_vpc:
+            view.warn(WITHOUT_BALANCING, "ServedInPart")
         if (spec.private or spec.acls or (enforced and has_pods)) and view.applied_subnet(name):
             has_baseline = any(kind in (BANPS, CNPS, SECURITY_GROUPS) for kind in enforced)
             yield from switch_rows.keep_blocked(obj, admin_rows.BASELINE_TIER if has_baseline else switch_rows.TIER)

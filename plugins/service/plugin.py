@@ -47,6 +47,7 @@ from ovnloom.sdk.names import DEFAULT_PROVIDER, LOGICAL_ROUTER, LOGICAL_SWITCH
 from ovnloom.sdk.services import unchecked_endpoints
 from ovnloom.sdk.tenants import NOT_ALLOWED
 
+INTO_CUSTOM_VPC = "for external clients, use a LoadBalancer of the class ovnloom.io/ovn, or an OvnDnatRule"
 OF_OTHER_PLUGIN = "Services are balanced by the CNI plugin that makes eth0 (cluster.nonPrimaryCni); for a Vpc, create a SwitchLBRule"
 
 
@@ -120,6 +121,8 @@ class ServicePlugin(Plugin):
                 else:
                     for message in client_address_warnings(obj, found, view):
                         view.warn(message, "ServedInPart")
+                    if vpc != self.cluster.router and (obj.spec.type == "NodePort" or obj.ingress_addresses):
+                        view.warn(f"spec.type: nodes forward no connections into Vpc {vpc}; {INTO_CUSTOM_VPC}", "ServedInPart")
             case Vip():
                 yield from attached(obj, view, partial(self._has_load_balancers, view=view))
             case Namespace():

@@ -411,6 +411,8 @@ class SubnetPlugin(Plugin):
                 if pod_there.metadata.annotations.get(ALLOCATED) != "true":
                     continue
             yield from self._attachment(pod_there, lease, subnet, view)
+            if subnet.spec.vpc != self.cluster.router and lease.provider == DEFAULT_PROVIDER and any(port.host_port for port in pod.ports):
+                view.warn(f"hostPort: nodes forward no connections into Vpc {subnet.spec.vpc}; use an OvnDnatRule", "ServedInPart")
             tunnel_networks.add(subnet.spec.node_network)
         if named := ",".join(sorted(tunnel_networks - {""})):
             yield Annotations(key_of(PODS, pod), {TUNNEL_NETWORK: named})

@@ -10,11 +10,15 @@ from ovnloom.cli.trace.comparison import _same
 from ovnloom.cli.trace.live import TraceResult
 from ovnloom.cli.trace.walk import Verdict
 from ovnloom.core.kube.status import status_json
+from ovnloom.plugins.acl.plugin import AclPlugin
 from ovnloom.plugins.natgateway.model import GATEWAYS
 from ovnloom.plugins.natgateway.rules import SNAT_RULES
+from ovnloom.plugins.node.plugin import NodePlugin
 from ovnloom.plugins.service.model import SWITCH_LB_RULES
+from ovnloom.plugins.subnet.plugin import SubnetPlugin
+from ovnloom.plugins.vpc.plugin import VpcPlugin
 from ovnloom.sdk import IPS
-from ovnloom.sdk.names import APPLIED_SPEC, IP_ADDRESS, LOGICAL_SWITCH, POD_MTU, ROUTES, USERSPACE_DATAPATH
+from ovnloom.sdk.names import APPLIED_SPEC, IP_ADDRESS, LOGICAL_ROUTER, LOGICAL_SWITCH, POD_MTU, ROUTES, USERSPACE_DATAPATH
 from ovnloom.sdk.node import NextHop, PodRoute
 from ovnloom.sdk.routes import ONLY_EXTRA
 from ovnloom.sdk.testing import FakeCluster, node, pod
@@ -272,3 +276,23 @@ def test_a_lost_database_gets_the_port_of_an_interconnection_back(cluster: FakeC
     before = cluster.rows("Logical_Router_Port")["ovn-cluster-lab"].columns
     cluster.database = type(cluster.database)()
     assert cluster.restarted().rows("Logical_Router_Port")["ovn-cluster-lab"].columns == before
+
+
+def test_ports_of_nodes_do_not_lead_into_a_custom_vpc(cluster: FakeCluster) -> None:
+    ports = [{"containerPort": 80, "hostPort": 8080}]
+    by_node = service("web", "shop", type="NodePort")
+    by_node["metadata"]["annotations"] = {LOGICAL_ROUTER: "blue"}
+    for namespace in ("shop", "default"):
+        plain = pod("hosted", namespace)
+        cluster.apply({**plain, "spec": {**plain["spec"], "containers": [{"ports": ports}]}})
+    cluster.apply(by_node, service(type="NodePort", clusterIP="10.96.0.11"))
+    warned = {(one.key.namespace, one.key.name) for one in cluster.failures if "nodes forward no connections into Vpc" in one.message}
+    assert warned == {("shop", "hosted"), ("shop", "web")}
+
+
+def test_policies_do_not_see_through_kube_proxy() -> None:
+    cluster = FakeCluster(VpcPlugin, SubnetPlugin, NodePlugin, AclPlugin)
+    cluster.apply(manifest("Subnet", "proxied", cidrBlock="10.77.0.0/24", enableLb=False))
+    assert not cluster.failures
+    cluster.apply({"apiVersion": "networking.k8s.io/v1", "kind": "NetworkPolicy", "metadata": {"name": "p", "namespace": "d"}, "spec": {}})
+    assert [one.key.name for one in cluster.failures if "egress policies must allow ClusterIPs" in one.message] == ["proxied"]
