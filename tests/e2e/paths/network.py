@@ -242,8 +242,9 @@ class Network:
             self.base.append(definition(name, NAMESPACE))
         if target.place == Place.PEERED:
             self._route(self.hub, subnet.blocks, self._peering_address(vpc, 2))
-        if target.way_out == WayOut.SOURCE_ROUTE:
-            self._route(vpc, subnet.blocks, self.external.at(254), "policySrc")
+        if target.way_out == WayOut.SOURCE_ROUTE:  # a longer prefix would hide the routes to the Vpc's other Subnets
+            sources = {family: block.replace("/24", "/25").replace("/64", "/65") for family, block in subnet.blocks.items()}
+            self._route(vpc, subnet.blocks if smaller else sources, self.external.at(254), "policySrc")
         self._add_subnet(subnet, **spec)
         return subnet
 
