@@ -10,7 +10,7 @@ from pathlib import Path
 from ovnloom.sandbox import build, install, product, store, teardown
 from ovnloom.sandbox.cluster import kubectl
 from ovnloom.sandbox.command import CommandFailed
-from ovnloom.sandbox.plan import Plan
+from ovnloom.sandbox.plan import Plan, load_plan
 from ovnloom.sandbox.progress import Board
 from ovnloom.sandbox.ready import until
 
@@ -46,7 +46,9 @@ def bring(plan: Plan, board: Board) -> bool:
     if product.fresh(plan.cache) and not stale(plan):
         return False
     with plan.cache.lock("build"):  # of another cluster, maybe with other code
-        build.build_image(plan.cache, board)
+        made = build.build_image(plan.cache, board)
+    if saved := load_plan(plan.cache, plan.name):  # or `up` would take the former code for the one that runs
+        plan.save(saved[1] | {"code": made.key})
     with board.step("pods replaced"):
         replace_pods(plan)
         install.wait_rollout(plan)
