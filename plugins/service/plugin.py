@@ -94,7 +94,7 @@ class ServicePlugin(Plugin):
                 groups = {balancer_group(vpc, view, routed=routed) for vpc in vpcs for routed in (False, True)}
                 yield from (Row(group.table, {"name": group.key}) for group in sorted(groups))
                 by_nodes = bool(view.select(SERVICES, "local node ports", "true"))
-                node_local = view.select(SERVICES, "node local", "true")
+                node_local = bool(view.select(SERVICES, "node local", "true"))
                 if by_nodes or node_local or view.select(ENDPOINT_SLICES, "hinted", "true"):  # else nobody has variables
                     for client in clients(view):
                         yield rows.chassis_row(client.chassis)
