@@ -49,6 +49,7 @@ __all__ = [
     "Range",
     "address",
     "address_range",
+    "block_of",
     "by_family",
     "complete_gateway",
     "contains",
@@ -75,3 +76,8 @@ __all__ = [
     "text",
     "with_prefix",
 ]
+
+
+def block_of(text: str) -> Network:
+    """Reads a CIDR block, or an address as the block of itself. Raises ``ValueError``."""
+    return network(text if "/" in text else f"{text}/{128 if ':' in text else 32}")

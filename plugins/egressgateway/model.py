@@ -55,9 +55,7 @@ def seconds(duration: str) -> int:
     return sum(int(number) * {"h": 3600, "m": 60, "s": 1}[unit] for number, unit in _DURATION_PART.findall(duration))
 
 
-def parse_block(text: str) -> net.Network:
-    """A CIDR block, or the block of one address. Raises ``ValueError``."""
-    return net.network(text if "/" in text else f"{text}/{128 if ':' in text else 32}")
+parse_block = net.block_of
 
 
 def _check_addresses(text: str) -> None:

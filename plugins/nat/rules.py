@@ -26,9 +26,7 @@ def _check_port(text: str) -> None:
         raise ValueError(text)
 
 
-def parse_block(text: str) -> net.Network:
-    """An address is a block of one."""
-    return net.network(text if "/" in text else f"{text}/{128 if ':' in text else 32}")
+parse_block = net.block_of
 
 
 PROTOCOL = formats.Format("a protocol", "tcp, udp or sctp", _check_protocol)

@@ -30,9 +30,7 @@ def addresses_in(text: str) -> tuple[str, ...]:
     return tuple(map(str, addresses))
 
 
-def block_of(text: str) -> net.Network:
-    """Parses a CIDR block, or an address as the block of itself. Raises ``ValueError``."""
-    return net.network(text if "/" in text else f"{text}/{128 if ':' in text else 32}")
+block_of = net.block_of
 
 
 def family_of(address: str) -> int:
