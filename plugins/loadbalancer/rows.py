@@ -58,24 +58,23 @@ def reply_policies(service: Service, frontend: Frontend, view: View, cluster: Cl
         }
         yield Row("Logical_Router_Policy", to_neighbours, policies)
         if gateway := _gateway(frontend, family):
-            if frontend.vpc != cluster.router and (inner := ", ".join(sorted(set(_behind_pods(frontend.vpc, family, view))))):
+            if frontend.vpc != cluster.router and (inner := ", ".join(sorted(set(_behind_pods(frontend, family, view))))):
+                message = f"hosts in {inner} get no reply at the address, because Vpc {frontend.vpc} routes them to a Pod"
+                view.warn(f"{message}; they must ask the ClusterIP", "ServedInPart")
                 replies += f" && ip{family}.dst != {{{inner}}}"
             to_gateway: dict[str, Value] = {"priority": REPLIES, "match": replies, "action": "reroute", "nexthops": frozenset([gateway])}
             yield Row("Logical_Router_Policy", to_gateway, policies)
 
 
-def _behind_pods(vpc: str, family: int, view: View) -> Iterator[str]:
-    """The networks that *vpc* routes to a next hop in one of its Subnets, such as a VPN Pod. Their hosts ask a backend directly."""
-    for route in static_routes(vpc, view):
+def _behind_pods(frontend: Frontend, family: int, view: View) -> Iterator[str]:
+    """The networks that the backends' route tables send to a next hop in a Subnet of the Vpc, such as a VPN Pod."""
+    tables = {subnet.spec.route_table for subnet in frontend.backend_subnets(view)}
+    for route in static_routes(frontend.vpc, view):
         with suppress(ValueError):  # the plugin vpc reports it
-            block, hop = (net.sloppy_network(text if "/" in text else _alone(text)) for text in (route.cidr, route.next_hop_ip))
-            by_destination = route.policy != "policySrc" and block.prefix and block.version == family
-            if by_destination and any(subnet.routed_by_vpc for subnet in view.overlapping_subnets(vpc, [hop])):
+            block, hop = net.block_of(route.cidr), net.block_of(route.next_hop_ip)
+            applies = route.route_table in tables and route.policy != "policySrc" and block.prefix and block.version == family
+            if applies and any(subnet.routed_by_vpc for subnet in view.overlapping_subnets(frontend.vpc, [hop])):
                 yield str(block)
-
-
-def _alone(address: str) -> str:
-    return f"{address}/{128 if ':' in address else 32}"
 
 
 def against_leaks(frontend: Frontend, view: View, cluster: ClusterConfig) -> Iterator[Contribution]:

@@ -103,9 +103,11 @@ def test_answers_leave_by_the_gateway_outside_whatever_the_routes_say() -> None:
 
 def test_replies_to_a_network_behind_a_pod_follow_its_route() -> None:
     routes = [{"cidr": "192.168.50.0/24", "nextHopIP": "10.66.0.9"}, {"cidr": "192.168.60.0/24", "nextHopIP": GATEWAY}]
+    routes.append({"cidr": "192.168.70.0/24", "nextHopIP": "10.66.0.9", "routeTable": "other"})
     cluster = connected(manifest("Vpc", "blue", staticRoutes=routes), balanced("web", "blue"))
     [match] = (row["match"] for row in cluster.rows("Logical_Router_Policy", LoadBalancerPlugin).values() if row["nexthops"])
     assert match.endswith(" && ip4.dst != {192.168.50.0/24}")
+    assert any("hosts in 192.168.50.0/24 get no reply" in failure.message for failure in cluster.failures)
 
 
 @pytest.mark.parametrize("namespace", ["default", "blue"])
