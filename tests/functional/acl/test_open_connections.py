@@ -57,4 +57,6 @@ async def test_an_open_flow_follows_policies(bed: Bed) -> None:
         await live.ovn.delete(BANPS, "default")
         assert await is_blocked_by(subnet_acls(tracking, no_udp))
         await live.apply(subnet_acls(tracking))
+        assert await answer_to(flow)
+        await live.apply(subnet_acls())
         assert await is_blocked_by(pod("web", "d", "node1", annotations={GROUPS_ANNOTATION: "missing"}))

@@ -23,6 +23,7 @@ from tests.plugins.nat.test_pods import X, annotated
 from tests.plugins.nat.test_rules import E1, NAT, A, B, dnat, fip, snat, status, translated
 from tests.plugins.nat.words import eip, outside
 from tests.plugins.underlay.objects import manifest, subnet, vlan
+from tests.plugins.vpc.objects import physical
 
 FAR, PUBLIC = "198.51.100.7", "10.5.205.9"
 EXTERNAL_GATEWAY, PUBLIC_GATEWAY = "10.5.204.254", "10.5.205.254"
@@ -250,3 +251,10 @@ def test_udp_stays_off_the_wire_while_an_overloaded_node_catches_up(cluster: Fak
     assert guards() == 1
     cluster.elapse(31)
     assert guards() == 0
+
+
+def test_a_router_lb_rule_is_not_balanced_on_a_vlan_without_a_router_port(cluster: FakeCluster) -> None:
+    cluster.apply(*physical("lab", "10.7.0.0/24", tag=7, vpc="blue"), rule(selector=[], endpoints=[A]))
+    groups = cluster.rows("Load_Balancer_Group")
+    assert groups["routed-blue"]["load_balancer"] and not groups["cluster-blue"]["load_balancer"]
+    assert cluster.rows("Logical_Switch")["lab"]["load_balancer_group"] == {groups["cluster-blue"].uuid}
