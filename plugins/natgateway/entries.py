@@ -9,8 +9,8 @@ import msgspec
 
 GATEWAY_ENTRY, EIP_PREFIX = "gateway", "eip/"  # the others are called fip/NAME, snat/NAME and dnat/NAME
 # The TTL of a translated request that goes on to the Vpc's router: of all UDP, and otherwise until it is answered. It is far
-# from those that hosts begin with.
-# Of what passes both a router and a tunnel, OVN 25.03 can match nothing else: it ignores ``ip.dscp`` in a match.
+# from those that hosts begin with. Of what passes both a router and a tunnel, OVN 25.03 can match nothing else: it ignores
+# ``ip.dscp`` in a match.
 ROUTED_REQUEST_TTL = 171
 
 
