@@ -35,6 +35,7 @@ from ovnloom.core.desired.host import (
     OneArmedRouter,
     OvsPort,
     Route,
+    SourceNat,
     Translation,
     TunnelAddress,
 )
@@ -82,6 +83,7 @@ class Host:
         self.rulesets = 0  # counts changes of other firewalls
         self.kernel_writes = self.firewall_writes = 0
         self._translations: frozenset[Translation] = frozenset()
+        self._source_nat: dict[str, str] = {}  # the settings of each block
         self._dirty = asyncio.Event()
         self._whole = True  # whether more than rates and mirrors may have changed
         self._passes_started = self._passes_finished = 0  # calls of converge
@@ -317,14 +319,17 @@ class Host:
     async def _forget_connections(self, values: list[HostState]) -> None:
         """Call it after the firewall is written: nftables sees only the first packet of a connection."""
         wanted, before = frozenset(v for v in values if isinstance(v, Translation)), self._translations
+        source_nat = {v.block: v.settings for v in values if isinstance(v, SourceNat)}
+        changed = [block for block, settings in source_nat.items() if self._source_nat.get(block, settings) != settings]
 
         def forget() -> None:
             with Netlink(NETFILTER) as netfilter:
                 conntrack.forget(netfilter, wanted, before - wanted, wanted - before)
+                conntrack.forget_datagrams(netfilter, changed)
 
-        if wanted != before:
+        if wanted != before or changed:
             await netns.in_thread(forget)
-            self._translations = wanted
+        self._translations, self._source_nat = wanted, source_nat
 
     def _acceptable(self, rules: list[NftSet | NftRule], needed: list[NftSet | NftRule]) -> tuple[str, list[str]]:
         """The table without the *rules* that nft refuses, and why it does. Raises ``NftError`` for one of *needed*. Blocking."""

@@ -19,6 +19,7 @@ from ovnloom.core.desired.host import (
     PortExternalId,
     Route,
     Rule,
+    SourceNat,
     Sysctl,
     TunnelAddress,
 )
@@ -69,6 +70,7 @@ __all__ = [
     "RateLimit",
     "Route",
     "Rule",
+    "SourceNat",
     "Sysctl",
     "Translation",
     "TunnelAddress",

@@ -1,9 +1,9 @@
-"""Makes a pod's kernel forget connections whose translation has changed: nftables sees only the first packet of each."""
+"""Makes the kernel of a pod or node forget connections whose translation has changed: nftables sees only the first packet of each."""
 
 from __future__ import annotations
 
 from collections import defaultdict
-from collections.abc import Iterable, Iterator, Set
+from collections.abc import Callable, Collection, Iterable, Iterator, Set
 from typing import NamedTuple
 
 from ovnloom.core.desired.pod_network import Translation
@@ -15,7 +15,7 @@ _ORIGINAL, _REPLY, _STATUS, _ID, _ZONE = 1, 2, 3, 12, 18
 _ADDRESSES, _PROTOCOL = 1, 2  # in a tuple
 _ANSWERED = 0x2
 _TRANSLATED = {"source": 0x10, "destination": 0x20}
-_PROTOCOLS = {b"\x06": "tcp", b"\x11": "udp", b"\x84": "sctp"}
+_PROTOCOLS = {b"\x01": "icmp", b"\x3a": "icmp", b"\x06": "tcp", b"\x11": "udp", b"\x84": "sctp"}
 
 
 class _End(NamedTuple):
@@ -76,6 +76,24 @@ def forget(netfilter: Netlink, wanted: Set[Translation], removed: Set[Translatio
                 return True
         return False
 
+    _delete(netfilter, is_outdated)
+
+
+def forget_datagrams(netfilter: Netlink, blocks: Collection[str]) -> None:
+    """Deletes the UDP flows and pings from *blocks*, except those of Services and those in the zones of OVN. Raises ``OSError``."""
+    sources = _Translations(Translation("source", block) for block in blocks)
+
+    def is_outdated(connection: Message) -> bool:
+        if any(connection.get(_ZONE)) or int.from_bytes(connection.get(_STATUS), "big") & _TRANSLATED["destination"]:
+            return False
+        protocol, source, _ = _tuple(connection.get(_ORIGINAL))
+        return protocol in ("udp", "icmp") and any(sources.matching("source", protocol, source))
+
+    if blocks:
+        _delete(netfilter, is_outdated)
+
+
+def _delete(netfilter: Netlink, is_outdated: Callable[[Message], bool]) -> None:
     for deletion in [_deletion(connection) for connection in netfilter.stream(_GET, bytes(4)) if is_outdated(connection)]:
         netfilter.delete(_DELETE, deletion)
 

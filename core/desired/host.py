@@ -167,6 +167,21 @@ class Translation:
 
 
 @dataclass(frozen=True, slots=True)
+class SourceNat:
+    """Names, in any text, the *settings* from which the node's rules choose the source address for *block*. It translates nothing itself.
+
+    When they change, the kernel forgets the block's UDP flows and pings, so that the new rules apply to them. TCP connections go on.
+    """
+
+    block: str
+    settings: str
+
+    @property
+    def key(self) -> str:
+        return f"source NAT of {self.block}"
+
+
+@dataclass(frozen=True, slots=True)
 class Forwarded:
     """A device whose traffic the node forwards, even if another firewall on the node drops forwarded packets by default."""
 
@@ -334,6 +349,7 @@ HostState: TypeAlias = (
     | NftSet
     | NftRule
     | Translation
+    | SourceNat
     | Forwarded
     | OvsPort
     | OvsExternalId

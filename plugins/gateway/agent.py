@@ -42,8 +42,7 @@ class GatewayAgent(Plugin):
         if any(subnet.spec.gateway_type not in ("", "distributed") for subnet in subnets):
             yield from _exit_device(node, strict=tenants.strict(self.cluster, view))
         for subnet in subnets:
-            if subnet.spec.nat_outgoing:
-                yield from source_nat(subnet, node.metadata.name)
+            yield from source_nat(subnet, node.metadata.name)
         yield from self._egress_routing(node, subnets)
 
     @hookimpl

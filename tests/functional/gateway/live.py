@@ -133,7 +133,15 @@ async def _answer(server: Any) -> None:
 
 
 async def ask(
-    path: str, target: str, *, port: int = PORT, source: str = "", size: int = 1, tries: int = 10, heeds_icmp: bool = True
+    path: str,
+    target: str,
+    *,
+    port: int = PORT,
+    source: str = "",
+    own_port: int = 0,
+    size: int = 1,
+    tries: int = 10,
+    heeds_icmp: bool = True,
 ) -> str:
     """Sends datagrams of *size* bytes from the namespace *path* to *target* until one is answered.
 
@@ -142,10 +150,10 @@ async def ask(
     """
     loop, family = asyncio.get_running_loop(), 6 if ":" in target else 4
     if path == NODE:
-        client = _datagrams(family, 0, source)
+        client = _datagrams(family, own_port, source)
     else:
         with netns.opened(path) as space:
-            client = await netns.inside(space, lambda: _datagrams(family, 0, source))
+            client = await netns.inside(space, lambda: _datagrams(family, own_port, source))
     with client:
         if not heeds_icmp:
             client.setsockopt(socket.IPPROTO_IP, IP_MTU_DISCOVER, IP_PMTUDISC_INTERFACE)

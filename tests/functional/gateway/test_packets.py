@@ -62,6 +62,18 @@ async def test_a_private_subnet_asks_and_is_not_asked(live: LiveCluster) -> None
             assert await ask(inner, address, port=53) == live.address("inner", family)
 
 
+async def test_an_open_udp_flow_follows_nat_outgoing(live: LiveCluster) -> None:
+    await live.apply(subnet("web", 23), member("one", "web"))
+    own = (live.address("one", 4), live.address("one", 6))
+    for address, node in zip(own, MASQUERADED, strict=True):
+        sh("nsenter", f"--net={live.outside}", "ip", "route", "add", address, "via", node)
+    forward = {"natOutgoing": True, "natOutgoingPolicyRules": [{"action": "forward", "match": {"dstIPs": OUTSIDE[0]}}]}
+    async with listening(live.outside):
+        for spec, sources in (({}, own), ({"natOutgoing": True}, MASQUERADED), (forward, (own[0], MASQUERADED[1])), ({}, own)):
+            await live.apply(subnet("web", 23, **spec))
+            assert tuple([await ask(live.spaces["one"], host, own_port=5000) for host in OUTSIDE]) == sources, spec
+
+
 async def test_a_shared_address_is_answered_from_outside(live: LiveCluster) -> None:
     shared = ("10.23.0.100", "fd00:23::100")
     vip = {
