@@ -21,6 +21,7 @@ QEMU = "qemu-system-x86_64"
 BOOT = 600.0  # seconds that a boot may take on a busy host without KVM
 # The emulator translates code again for each address at which it is mapped, and empties its TLB at each context switch.
 EMULATED = ("norandmaps", "mitigations=off", "preempt=none", "highres=off", "psi=0", "init_on_alloc=0", "tsc=reliable", "no_timer_check")
+EMULATED += ("clearcpuid=cx16",)  # QEMU 7.2 corrupts the flags in cmpxchg16b, and now and then the kernel's allocator panics on them
 PATIENT = tuple(f"systemd.default_{what}_sec={BOOT:.0f}" for what in ("device_timeout", "timeout_start"))
 SHARE = "trans=virtio,version=9p2000.L,msize=512000,ro"  # options of mount(8) for a folder of the host
 SSH = ("BatchMode=yes", "StrictHostKeyChecking=no", "UserKnownHostsFile=/dev/null", "LogLevel=ERROR", "KexAlgorithms=curve25519-sha256")
