@@ -89,8 +89,10 @@ class Site:
             external = {key: network.default_vpc.spec[key] for key in ("enableExternal", "extraExternalSubnets")}
             self.update("vpc", DEFAULT_VPC, spec=external)
             self.wait_until_ready(network.base)
-            cluster.create(*network.pods)
-            self.wait_until_ready(network.pods, seconds=400)
+            at_once = 6 if cluster.plan.machines else len(network.pods)  # with more, no start finishes in time on an emulated core
+            for first in range(0, len(network.pods), at_once):
+                cluster.create(*(pods := network.pods[first : first + at_once]))
+                self.wait_until_ready(pods, seconds=400)
             self._finish_pods()
             self.probes = Probes(cluster)
             undo.callback(self.probes.close)
