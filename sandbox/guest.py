@@ -7,6 +7,7 @@ import fcntl
 import os
 import shlex
 import signal
+import socket
 import sys
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
@@ -23,6 +24,7 @@ BOOT = 600.0  # seconds that a boot may take on a busy host without KVM
 EMULATED = ("norandmaps", "mitigations=off", "preempt=none", "highres=off", "psi=0", "init_on_alloc=0", "tsc=reliable", "no_timer_check")
 EMULATED += ("clearcpuid=cx16",)  # QEMU 7.2 corrupts the flags in cmpxchg16b, and now and then the kernel's allocator panics on them
 PATIENT = tuple(f"systemd.default_{what}_sec={BOOT:.0f}" for what in ("device_timeout", "timeout_start"))
+FIRST_SLOT = 5  # of the NICs, which udev names ens5, ens6, …
 SHARE = "trans=virtio,version=9p2000.L,msize=512000,ro"  # options of mount(8) for a folder of the host
 SSH = ("BatchMode=yes", "StrictHostKeyChecking=no", "UserKnownHostsFile=/dev/null", "LogLevel=ERROR", "KexAlgorithms=curve25519-sha256")
 KEEP_ALIVE = ("-o", "ServerAliveInterval=20", "-o", "ServerAliveCountMax=9")  # commands in a guest that has crashed fail
@@ -84,7 +86,7 @@ class Guest:
         for number in range(1 + len(hardware.disks)):
             words += ["-drive", f"file=disk{number},if=none,id=disk{number},cache=unsafe"]
             words += ["-device", f"virtio-blk-pci,drive=disk{number},addr={16 + number:x}"]
-        for slot, (mac, backend) in enumerate(hardware.nics.items(), 5):  # udev names them ens5, ens6, …
+        for slot, (mac, backend) in enumerate(hardware.nics.items(), FIRST_SLOT):
             words += ["-netdev", f"{backend},id=net{slot}"]
             words += ["-device", f"virtio-net-pci,netdev=net{slot},id=nic{slot},addr={slot:x},mac={mac},speed=1000,duplex=full,romfile="]
         for tag, folder in hardware.shares.items():
@@ -107,6 +109,16 @@ class Guest:
         if pid := self.pid:
             os.kill(pid, signal.SIGKILL)
             until(lambda: not Path(f"/proc/{pid}/fd/0").exists(), f"the end of {self.name}", 30)
+
+    def set_carrier(self, nic: int, *, up: bool) -> None:
+        """Of the *nic*-th NIC, counted from 0. The guest does not notice the state of its tap."""
+        with contextlib.chdir(self.folder), socket.socket(socket.AF_UNIX) as monitor:
+            monitor.settimeout(60)
+            monitor.connect("monitor")
+            monitor.sendall(f"set_link nic{FIRST_SLOT + nic} {'on' if up else 'off'}\n".encode())
+            said = b""
+            while said.count(b"(qemu)") < 2 and (more := monitor.recv(4096)):  # the second prompt follows the command
+                said += more
 
     def _ssh(self, *words: str) -> list[str]:
         """Paths are relative, because that of a socket has at most 107 bytes."""

@@ -1,4 +1,4 @@
-"""A node loses its power and gets it back: its disk stays, its memory, processes and network devices do not."""
+"""A node loses a cable or its power, and gets it back. Without power its disk stays; its memory, processes and network devices do not."""
 
 from __future__ import annotations
 
@@ -19,6 +19,13 @@ def freeze(plan: Plan, node: str) -> None:
 def thaw(plan: Plan, node: str) -> None:
     guest = Machine(plan, node).guest
     run(["kill", "-CONT", str(guest.pid)] if guest else ["runc", "resume", plan.space(node)])
+
+
+def set_cable(plan: Plan, node: str, *, plugged: bool) -> None:
+    """Between the node's eth2 and the switch of the data centre."""
+    run(datacentre.on_host(plan, "switch", "ip", "link", "set", node, "up" if plugged else "down"), timeout=60)
+    if guest := Machine(plan, node).guest:
+        guest.set_carrier(len(network.NIC), up=plugged)
 
 
 def power_off(plan: Plan, node: str) -> None:

@@ -3,7 +3,9 @@
 from __future__ import annotations
 
 import json
-from collections.abc import Iterator
+import subprocess
+from collections.abc import Callable, Iterator
+from itertools import pairwise
 
 import pytest
 
@@ -11,6 +13,7 @@ from ovnloom.core.kube.names import ANNOTATION
 from ovnloom.sandbox import datacentre
 from ovnloom.sandbox.command import CommandFailed, run
 from tests.e2e.cluster import AGNHOST, PORT, Cluster, Json, namespace_spec, pod_spec, subnet_spec
+from tests.e2e.power import set_cable
 
 NAMESPACE, HOST, GATEWAY = "e2e-outside", "172.28.10.253", "172.28.10.254"
 FOR_ONE, FOR_ALL, FOR_PORTS = (f"172.28.10.{number}" for number in range(150, 153))
@@ -82,19 +85,32 @@ def test_who_is_seen_by_others(outside: Cluster) -> None:
     outside.eventually(lambda: outside.inside(db, *ask).startswith(FOR_ALL), "the address of its OvnSnatRule")
 
 
-def test_the_cable_of_the_gateway_node_is_pulled(outside: Cluster) -> None:
-    def set_port_of_switch(state: str) -> None:
-        run(datacentre.on_host(outside.plan, "switch", "ip", "link", "set", node, state), timeout=60)
+def test_the_cable_of_the_gateway_node_is_pulled(outside: Cluster, record: Callable[[str, object], None]) -> None:
+    def answers() -> bool:
+        return answer(outside, f"{FOR_ONE}:{PORT}/hostname") == "web"
 
     def not_ready() -> list[str]:
         return list(outside.get("provider-networks", "net1")["status"].get("notReadyNodes", ()))
 
-    outside.eventually(lambda: answer(outside, f"{FOR_ONE}:{PORT}/hostname") == "web", "the Pod at its address outside")
-    node = outside.get("ips", f"{NAMESPACE}-external")["spec"]["nodeName"]
-    set_port_of_switch("down")
-    try:
-        outside.eventually(lambda: answer(outside, f"{FOR_ONE}:{PORT}/hostname") == "web", "an answer through another node")
-        outside.eventually(lambda: not_ready() == [node], f"{node} as not ready in the ProviderNetwork")
-    finally:
-        set_port_of_switch("up")
-        outside.eventually(lambda: not not_ready(), f"{node} back in the ProviderNetwork")
+    def gateway() -> str:
+        return str(outside.get("ips", f"{NAMESPACE}-external")["spec"]["nodeName"])
+
+    outside.eventually(answers, "the Pod at its address outside")
+    node, pings = gateway(), datacentre.on_host(outside.plan, "vlan10", "ping", "-D", "-i", "0.1", "-w", "600", FOR_ONE)
+    with subprocess.Popen(pings, stdout=subprocess.PIPE, text=True) as ping:
+        try:
+            assert ping.stdout
+            replies = (float(line[1 : line.index("]")]) for line in ping.stdout if "bytes from" in line)
+            times = [next(replies)]
+            set_cable(outside.plan, node, plugged=False)
+            try:
+                outside.eventually(answers, "an answer through another node")
+                outside.eventually(lambda: not_ready() == [node], f"{node} as not ready in the ProviderNetwork")
+            finally:
+                set_cable(outside.plan, node, plugged=True)
+                outside.eventually(lambda: not not_ready(), f"{node} back in the ProviderNetwork")
+            outside.eventually(lambda: gateway() == node and answers(), f"an answer through {node} again")
+        finally:
+            ping.terminate()
+        times += replies
+    record("seconds without a reply when a cable is pulled and put back", round(max(later - one for one, later in pairwise(times)), 2))
