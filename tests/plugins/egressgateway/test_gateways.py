@@ -290,6 +290,25 @@ def test_the_default_vpc_with_a_macvlan_in_the_network_of_the_nodes() -> None:
     assert min(sources(cluster) - {"10.16.0.0/16"}, key=net.network) == "100.65.0.0/16", "what nodes send is never carried"
 
 
+def test_a_macvlan_does_not_reach_its_own_node() -> None:
+    nodes = manifest("Subnet", "nodes", cidrBlock="192.0.2.0/24", gateway="192.0.2.254", provider="nodes.team")
+    cluster = prepared(nodes, gateway(externalSubnet="nodes", externalIPs=["192.0.2.231"]))
+    start(cluster, "a", "n2")
+    cluster.apply(pod("web", TEAM, "n1", annotations={ANNOTATION + "logical_switch": "inside"}))
+    own, other = (report.text(tracer_of(cluster).desired(TraceRequest.read("team/web", f"192.0.2.{host}:22"))) for host in (2, 3))
+    limit = "and 192.0.2.2, because a macvlan does not reach its own node"
+    assert limit in message(cluster) and limit in own and "macvlan" not in other
+
+
+def test_explain_says_that_a_pod_on_a_plain_vlan_is_not_served() -> None:
+    spec = {"vpc": "", "internalSubnet": "", "policies": [], "selectors": WEB}
+    cluster = prepared(*physical(), gateway(**spec))
+    cluster.apply({**namespace("kube-system"), "metadata": {"name": "kube-system", "annotations": {"ovnloom.io/tenants": "trusting"}}})
+    cluster.apply(pod("web", TEAM, "n1", labels={"app": "web"}, annotations={ANNOTATION + "logical_switch": "external"}))
+    said = "VpcEgressGateway team/out has no effect on it: Subnet external needs spec.u2oInterconnection"
+    assert said in cluster.ask("explain", PODS, "web", TEAM)
+
+
 def test_a_deployment_of_somebody_else_stays() -> None:
     cluster = prepared({**controller(), "metadata": {"name": "out", "namespace": TEAM}}, gateway())
     assert "Deployment out does not belong to this gateway" in message(cluster) and not deployment(cluster)
