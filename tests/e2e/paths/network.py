@@ -129,7 +129,7 @@ class Server:
 
 
 class Network:
-    """The objects are in the order in which they can be created: *base*, *pods*, *rules*, and later *policies*."""
+    """The objects are in the order in which they can be created: *base*, *pods* (with gateways), *rules*, and later *policies*."""
 
     def __init__(self, targets: Sequence[Target], families: Sequence[str], nodes: Sequence[str]) -> None:
         self.families, self.nodes = families, nodes
@@ -310,7 +310,7 @@ class Network:
             spec: Json = {"vpc": vpc.name, "subnet": vpc.home.name, "lanIp": both(vpc.home.at(254)), "internalCIDRs": []}
             spec |= {"externalSubnets": [self.external.name], "selector": [f"kubernetes.io/hostname: {self.hosts[Host.GATEWAY]}"]}
             vpc.nat_gateway = custom("VpcNatGateway", vpc.name, **spec)
-            self.rules.append(vpc.nat_gateway)
+            self.pods.append(vpc.nat_gateway)
         return vpc.nat_gateway
 
     def _egress_gateway(self, vpc: Vpc) -> Json:
@@ -322,7 +322,7 @@ class Network:
             spec["selectors"] = [{"podSelector": {"matchLabels": {"egress": vpc.name}}}]
             vpc.egress_gateway = custom("VpcEgressGateway", vpc.name, **spec)
             vpc.egress_gateway["metadata"]["namespace"] = SYSTEM
-            self.rules.append(vpc.egress_gateway)
+            self.pods.append(vpc.egress_gateway)
         return vpc.egress_gateway
 
     def _way_out(self, server: Server) -> list[Json]:

@@ -151,3 +151,12 @@ def covering(strength: int) -> list[list[Target]]:
         elif gain:
             heapq.heappush(queue, (-gain, rank, kind))
     return chosen
+
+
+def few() -> list[list[Target]]:
+    """For emulated machines, which cannot run the Pods of all pairs: each value once, and the two most common Pods with all ways in."""
+    common = (
+        Target(Place.DEFAULT, WayIn.ADDRESS, WayOut.DISTRIBUTED, Policy.SECURITY_GROUP, Mtu.USUAL, Host.GATEWAY),
+        Target(Place.OWN, WayIn.ADDRESS, WayOut.SNAT_RULE, Policy.ITSELF, Mtu.USUAL, Host.WORKER),
+    )
+    return [*covering(1), *([target for target in all_targets() if kind_of_pod(target) == kind] for kind in common)]

@@ -18,7 +18,7 @@ from tests.e2e.paths.network import Network
 from tests.e2e.paths.probes import Outcome
 from tests.e2e.paths.report import report, values
 from tests.e2e.paths.site import Site
-from tests.e2e.paths.table import covering
+from tests.e2e.paths.table import covering, few
 from tests.e2e.paths.traces import disagreements
 from tests.thorough import FULL, on_demand
 
@@ -30,6 +30,7 @@ Batch = tuple[Site, changes.Pairs]
 @pytest.fixture(scope="module", params=["pairs", *(f"triples-{number}" for number in range(BATCHES) if FULL)])
 def batch(cluster: Cluster, request: pytest.FixtureRequest) -> Iterator[Batch]:
     pods = covering(2) if request.param == "pairs" else covering(3)[int(request.param[-1]) :: BATCHES]
+    pods = few() if cluster.plan.machines and request.param == "pairs" and not FULL else pods
     network = Network([target for targets in pods for target in targets], cluster.families, cluster.plan.nodes)
     pairs = changes.add_twins(network)
     with Site(cluster, network, [*network.servers, *(twin for _, twin in pairs)]).running() as site:
