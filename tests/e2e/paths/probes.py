@@ -56,7 +56,7 @@ class Probes:
         self._processes = {
             machine: subprocess.Popen(argv, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True) for machine, argv in commands.items()
         }
-        self._at_once = 4 if cluster.plan.machines else 40  # requests of each probe; emulated guests lose more than a few
+        self._at_once = 2 if cluster.plan.machines else 40  # requests of each probe; emulated guests lose more than a few
         self._tokens = (f"{number:016}" for number in count())
 
     def close(self) -> None:

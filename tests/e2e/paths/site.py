@@ -18,6 +18,7 @@ from tests.e2e.paths.network import CLOSED_PORT, DEFAULT_VPC, FAR_VLAN, NAMESPAC
 from tests.e2e.paths.probes import DATA_CENTRE, End, Probes
 from tests.e2e.paths.table import BY_NODE, Host, Place, Policy, WayIn, WayOut
 
+PODS_CPU_WEIGHT = "/sys/fs/cgroup/kubepods.slice/cpu.weight"
 WITHOUT_READY = ("Namespace", "CustomResourceDefinition", "NetworkAttachmentDefinition", "Vlan", "Service")
 
 
@@ -101,6 +102,9 @@ class Site:
             self.wait_until_ready(network.rules)
             self.read_fronts()
             self._read_annotated_addresses()
+            for node in cluster.plan.machines:  # emulated, the kubelet takes so much CPU from the switch that BFD sessions flap
+                undo.callback(cluster.on, node, "tee", PODS_CPU_WEIGHT, stdin=cluster.on(node, "cat", PODS_CPU_WEIGHT))
+                cluster.on(node, "tee", PODS_CPU_WEIGHT, stdin="10000")
             yield self
 
     def add_policies(self) -> None:
