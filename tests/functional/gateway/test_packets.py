@@ -67,9 +67,10 @@ async def test_an_open_udp_flow_follows_nat_outgoing(live: LiveCluster) -> None:
     own = (live.address("one", 4), live.address("one", 6))
     for address, node in zip(own, MASQUERADED, strict=True):
         sh("nsenter", f"--net={live.outside}", "ip", "route", "add", address, "via", node)
-    forward = {"natOutgoing": True, "natOutgoingPolicyRules": [{"action": "forward", "match": {"dstIPs": OUTSIDE[0]}}]}
+    off, on = {"natOutgoing": False}, {"natOutgoing": True}
+    forward = {"natOutgoingPolicyRules": [{"action": "forward", "match": {"dstIPs": OUTSIDE[0]}}]}
     async with listening(live.outside):
-        for spec, sources in (({}, own), ({"natOutgoing": True}, MASQUERADED), (forward, (own[0], MASQUERADED[1])), ({}, own)):
+        for spec, sources in ((off, own), (on, MASQUERADED), (on | forward, (own[0], MASQUERADED[1])), (off, own)):
             await live.apply(subnet("web", 23, **spec))
             assert tuple([await ask(live.spaces["one"], host, own_port=5000) for host in OUTSIDE]) == sources, spec
 
