@@ -35,7 +35,7 @@ from ovnloom.core.desired.host import (
     OneArmedRouter,
     OvsPort,
     Route,
-    SourceNat,
+    SourceTranslation,
     Translation,
     TunnelAddress,
 )
@@ -319,7 +319,7 @@ class Host:
     async def _forget_connections(self, values: list[HostState]) -> None:
         """Call it after the firewall is written: nftables sees only the first packet of a connection."""
         wanted, before = frozenset(v for v in values if isinstance(v, Translation)), self._translations
-        source_nat = {v.block: v.settings for v in values if isinstance(v, SourceNat)}
+        source_nat = {v.block: v.settings for v in values if isinstance(v, SourceTranslation)}
         changed = [block for block, settings in source_nat.items() if self._source_nat.get(block, settings) != settings]
 
         def forget() -> None:

@@ -22,7 +22,8 @@ QEMU = "qemu-system-x86_64"
 BOOT = 600.0  # seconds that a boot may take on a busy host without KVM
 # The emulator translates code again for each address at which it is mapped, and empties its TLB at each context switch.
 EMULATED = ("norandmaps", "mitigations=off", "preempt=none", "highres=off", "psi=0", "init_on_alloc=0", "tsc=reliable", "no_timer_check")
-EMULATED += ("clearcpuid=cx16",)  # QEMU 7.2 corrupts the flags in cmpxchg16b, and now and then the kernel's allocator panics on them
+# QEMU 7.2 corrupts the flags in cmpxchg16b, and now and then the kernel's allocator panics on them.
+STABLE = ("clearcpuid=cx16",)
 PATIENT = tuple(f"systemd.default_{what}_sec={BOOT:.0f}" for what in ("device_timeout", "timeout_start"))
 FIRST_SLOT = 5  # of the NICs, which udev names ens5, ens6, …
 SHARE = "trans=virtio,version=9p2000.L,msize=512000,ro"  # options of mount(8) for a folder of the host
@@ -78,7 +79,14 @@ class Guest:
 
     def _qemu(self, hardware: Hardware) -> list[Word]:
         kvm = has_kvm()
-        options = ["console=ttyS0", "quiet", f"systemd.hostname={self.name}", *PATIENT, *hardware.options, *(() if kvm else EMULATED)]
+        options = [
+            "console=ttyS0",
+            "quiet",
+            f"systemd.hostname={self.name}",
+            *PATIENT,
+            *hardware.options,
+            *(() if kvm else EMULATED + STABLE),
+        ]
         words: list[Word] = [QEMU, *(("-accel", "kvm", "-cpu", "host") if kvm else ("-accel", "tcg,tb-size=1536", "-cpu", "Nehalem"))]
         # Several emulated processors are no faster than one, and with QEMU 7.2 the kernel sometimes panics when it patches its own code.
         words += ["-smp", str(hardware.cpus if kvm else 1), "-m", str(hardware.megabytes), "-nodefaults", "-display", "none"]

@@ -19,7 +19,7 @@ from ovnloom.core.desired.host import (
     PortExternalId,
     Route,
     Rule,
-    SourceNat,
+    SourceTranslation,
     Sysctl,
     TunnelAddress,
 )
@@ -70,7 +70,7 @@ __all__ = [
     "RateLimit",
     "Route",
     "Rule",
-    "SourceNat",
+    "SourceTranslation",
     "Sysctl",
     "Translation",
     "TunnelAddress",

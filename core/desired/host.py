@@ -167,7 +167,7 @@ class Translation:
 
 
 @dataclass(frozen=True, slots=True)
-class SourceNat:
+class SourceTranslation:
     """Names, in any text, the *settings* from which the node's rules choose the source address for *block*. It translates nothing itself.
 
     When they change, the kernel forgets the block's UDP flows and pings, so that the new rules apply to them. TCP connections go on.
@@ -178,7 +178,7 @@ class SourceNat:
 
     @property
     def key(self) -> str:
-        return f"source NAT of {self.block}"
+        return f"source translation of {self.block}"
 
 
 @dataclass(frozen=True, slots=True)
@@ -349,7 +349,7 @@ HostState: TypeAlias = (
     | NftSet
     | NftRule
     | Translation
-    | SourceNat
+    | SourceTranslation
     | Forwarded
     | OvsPort
     | OvsExternalId

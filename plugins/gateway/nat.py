@@ -7,7 +7,7 @@ from hashlib import sha256
 
 from ovnloom.plugins.gateway.model import listed, published_status
 from ovnloom.sdk import NatRule, Subnet, net
-from ovnloom.sdk.node import HostState, NftRule, NftSet, SourceNat
+from ovnloom.sdk.node import HostState, NftRule, NftSet, SourceTranslation
 
 RULES, NAMED_ADDRESS = 300, 450  # priorities: first a Subnet's own rules, then the address that it names, then the rule for all Subnets
 NFT_FAMILY = {4: "ip", 6: "ip6"}
@@ -25,7 +25,7 @@ def source_nat(subnet: Subnet, node: str) -> Iterator[HostState]:
         leaves_cluster = f"{family} saddr {block} {family} daddr != @subnets{block.version}"
         address = next((one for one in named if one.version == block.version and centralized), None)
         changed = f"snat {family} to {address} fully-random" if address else "masquerade fully-random"
-        yield SourceNat(str(block), f"{changed} {rules}" if subnet.spec.nat_outgoing else "")
+        yield SourceTranslation(str(block), f"{changed} {rules}" if subnet.spec.nat_outgoing else "")
         if not subnet.spec.nat_outgoing:
             continue
         if rules or address:

@@ -18,7 +18,7 @@ from ovnloom.core.desired.host import (
     NftSet,
     OneArmedRouter,
     OvsMirror,
-    SourceNat,
+    SourceTranslation,
     Translation,
     TunnelAddress,
 )
@@ -56,7 +56,7 @@ def _checked(value: HostState) -> HostState:
             blocks(decoded)
         case NftRule(chain) if chain not in CHAINS:
             raise ValueError(f"there is no chain {chain}; use one of {', '.join(CHAINS)}")
-        case Address(_, block) | SourceNat(block):
+        case Address(_, block) | SourceTranslation(block):
             network(block)
         case OneArmedRouter(addresses=addresses, gateways=gateways):
             for block in addresses:

@@ -11,7 +11,7 @@ from ovnloom.plugins.node.agent import NodeAgent
 from ovnloom.plugins.subnet.agent import SubnetAgent
 from ovnloom.sdk.internal.host_values import merge
 from ovnloom.sdk.internal.kernel import netns, nftables
-from ovnloom.sdk.node import HostState, NftRule, NftSet, Route, Rule, SourceNat
+from ovnloom.sdk.node import HostState, NftRule, NftSet, Route, Rule, SourceTranslation
 from ovnloom.sdk.testing import FakeCluster
 from tests.agent.node import need_node
 from tests.plugins.gateway.conftest import subnet
@@ -30,7 +30,7 @@ def texts(values: list[HostState]) -> list[str]:
 
 def test_a_plain_subnet_costs_a_node_nothing(cluster: FakeCluster) -> None:
     cluster.apply(subnet(gatewayType="distributed", natOutgoing=True))
-    assert all(isinstance(value, SourceNat) for value in cluster.node_state(GatewayAgent)), "which writes nothing"
+    assert all(isinstance(value, SourceTranslation) for value in cluster.node_state(GatewayAgent)), "which writes nothing"
 
 
 def test_every_node_has_the_exit_while_there_is_a_centralized_subnet(cluster: FakeCluster) -> None:
