@@ -92,24 +92,25 @@ def test_the_cable_of_the_gateway_node_is_pulled(outside: Cluster, record: Calla
     def not_ready() -> list[str]:
         return list(outside.get("provider-networks", "net1")["status"].get("notReadyNodes", ()))
 
-    def gateway() -> str:
-        return str(outside.get("ips", f"{NAMESPACE}-external")["spec"]["nodeName"])
+    def fail_over() -> None:
+        node = outside.get("ips", f"{NAMESPACE}-external")["spec"]["nodeName"]
+        set_cable(outside.plan, node, plugged=False)
+        try:
+            outside.eventually(answers, "an answer through another node")
+            outside.eventually(lambda: not_ready() == [node], f"{node} as not ready in the ProviderNetwork")
+        finally:
+            set_cable(outside.plan, node, plugged=True)
+            outside.eventually(lambda: not not_ready(), f"{node} back in the ProviderNetwork")
 
     outside.eventually(answers, "the Pod at its address outside")
-    node, pings = gateway(), datacentre.on_host(outside.plan, "vlan10", "ping", "-D", "-i", "0.1", "-w", "600", FOR_ONE)
+    pings = datacentre.on_host(outside.plan, "vlan10", "ping", "-D", "-i", "0.1", "-w", "600", FOR_ONE)
     with subprocess.Popen(pings, stdout=subprocess.PIPE, text=True) as ping:
         try:
             assert ping.stdout
             replies = (float(line[1 : line.index("]")]) for line in ping.stdout if "bytes from" in line)
             times = [next(replies)]
-            set_cable(outside.plan, node, plugged=False)
-            try:
-                outside.eventually(answers, "an answer through another node")
-                outside.eventually(lambda: not_ready() == [node], f"{node} as not ready in the ProviderNetwork")
-            finally:
-                set_cable(outside.plan, node, plugged=True)
-                outside.eventually(lambda: not not_ready(), f"{node} back in the ProviderNetwork")
-            outside.eventually(lambda: gateway() == node and answers(), f"an answer through {node} again")
+            fail_over()
+            fail_over()  # the new gateway has kept the port
         finally:
             ping.terminate()
         times += replies
