@@ -72,6 +72,7 @@ async def test_an_open_udp_flow_follows_nat_outgoing(live: LiveCluster) -> None:
     async with listening(live.outside):
         for spec, sources in ((off, own), (on, MASQUERADED), (on | forward, (own[0], MASQUERADED[1])), (off, own)):
             await live.apply(subnet("web", 23, **spec))
+            await live.bed.agent.host.applied()
             assert tuple([await ask(live.spaces["one"], host, own_port=5000) for host in OUTSIDE]) == sources, spec
 
 
