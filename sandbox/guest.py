@@ -23,7 +23,7 @@ BOOT = 600.0  # seconds that a boot may take on a busy host without KVM
 # The emulator translates code again for each address at which it is mapped, and empties its TLB at each context switch.
 EMULATED = ("norandmaps", "mitigations=off", "preempt=none", "highres=off", "psi=0", "init_on_alloc=0", "tsc=reliable", "no_timer_check")
 # QEMU 7.2 corrupts the flags in cmpxchg16b, and now and then the kernel's allocator panics on them.
-STABLE = ("clearcpuid=cx16",)
+NO_CMPXCHG16B = ("clearcpuid=cx16",)
 PATIENT = tuple(f"systemd.default_{what}_sec={BOOT:.0f}" for what in ("device_timeout", "timeout_start"))
 FIRST_SLOT = 5  # of the NICs, which udev names ens5, ens6, …
 SHARE = "trans=virtio,version=9p2000.L,msize=512000,ro"  # options of mount(8) for a folder of the host
@@ -85,7 +85,7 @@ class Guest:
             f"systemd.hostname={self.name}",
             *PATIENT,
             *hardware.options,
-            *(() if kvm else EMULATED + STABLE),
+            *(() if kvm else EMULATED + NO_CMPXCHG16B),
         ]
         words: list[Word] = [QEMU, *(("-accel", "kvm", "-cpu", "host") if kvm else ("-accel", "tcg,tb-size=1536", "-cpu", "Nehalem"))]
         # Several emulated processors are no faster than one, and with QEMU 7.2 the kernel sometimes panics when it patches its own code.
