@@ -25,7 +25,7 @@ BEGINNING, *SECTIONS = repository.text("docs/install.md").split("\n## ")
 PARTS = {part.partition("\n")[0]: part for part in SECTIONS} | {"": BEGINNING}
 RECOVERY = {part.partition("\n")[0]: part for part in repository.text("docs/recovery.md").split("\n## ")}
 # What needs Docker, machines, running pods or the network.
-ELSEWHERE = re.compile(r"docker |kubeadm |systemctl |python3 -m venv |kubectl ko |kubectl run |kubectl .*\brollout ")
+ELSEWHERE = re.compile(r"docker |kubeadm |systemctl |python3 -m venv |kubectl ko |kubectl (run|wait|exec) |kubectl .*\brollout ")
 MASTERS, NEW = ["n1", "n2", "n3"], "n4"
 
 
