@@ -16,7 +16,7 @@ from msgspec.structs import replace
 from ovnloom.plugins.egressgateway import tenancy, validate
 from ovnloom.plugins.egressgateway.deployment import belongs_to, deployment_of, is_made_by_kube_ovn
 from ovnloom.plugins.egressgateway.frr import Frr, frr
-from ovnloom.plugins.egressgateway.model import BGP_CONFS, EVPN_CONFS, GATEWAYS, IP_POOLS, GatewaySpec, VpcEgressGateway, parse_block
+from ovnloom.plugins.egressgateway.model import BGP_CONFS, EVPN_CONFS, GATEWAYS, IP_POOLS, GatewaySpec, VpcEgressGateway
 from ovnloom.sdk import (
     NAMESPACES,
     SUBNETS,
@@ -241,7 +241,7 @@ def _with_sources(setup: Setup, view: View, cluster: ClusterConfig) -> Setup:
     only_subnets = limited and not tenancy.has_vpc_alone(setup.vpc, namespace, view, cluster)
     wanted: dict[bool, list[net.Network]] = {True: [], False: []}  # by ``snat``
     for index, policy in enumerate(setup.spec.policies):
-        field, blocks = f"spec.policies[{index}]", [parse_block(text) for text in policy.ip_blocks]
+        field, blocks = f"spec.policies[{index}]", [net.block_of(text) for text in policy.ip_blocks]
         left_out += (
             f"{field}.ipBlocks: {other} is left out: the internal and external Subnet do not both have IPv{other.version}"
             for other in blocks
@@ -312,7 +312,7 @@ def _named_blocks(gateway: VpcEgressGateway, view: View) -> Iterator[net.Network
         for policy in () if validate.too_many_sources(version.spec) else version.spec.policies:
             yield from (named for name in policy.subnets if (subnet := view.get(SUBNETS, name)) for named in subnet.applied_blocks)
             with suppress(ValueError):
-                yield from map(parse_block, policy.ip_blocks)
+                yield from map(net.block_of, policy.ip_blocks)
 
 
 def _first_shared(ours: Iterable[net.Network], theirs: Iterable[net.Network]) -> net.Network | None:

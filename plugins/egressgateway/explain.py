@@ -6,7 +6,7 @@ from collections.abc import Iterator
 from dataclasses import replace
 
 from ovnloom.plugins.egressgateway.decision import Setup, decide
-from ovnloom.plugins.egressgateway.model import GATEWAYS, VpcEgressGateway, parse_block
+from ovnloom.plugins.egressgateway.model import GATEWAYS, VpcEgressGateway
 from ovnloom.plugins.egressgateway.replicas import Replica, active_replicas, replicas_of
 from ovnloom.plugins.egressgateway.statuses import no_replica_message
 from ovnloom.plugins.egressgateway.tenancy import selects_namespace
@@ -114,7 +114,7 @@ def rule_for(setup: Setup, source: net.Address, pod: Pod | None, view: View) -> 
     if any(carried.contains(source) for carried in (*setup.translated, *setup.routed)):
         for index, policy in enumerate(setup.spec.policies):
             subnets = filter(None, (view.get(SUBNETS, name) for name in policy.subnets))
-            blocks = (*map(parse_block, policy.ip_blocks), *(named for subnet in subnets for named in subnet.applied_blocks))
+            blocks = (*map(net.block_of, policy.ip_blocks), *(named for subnet in subnets for named in subnet.applied_blocks))
             if policy.snat != is_routed(setup, source) and any(named.contains(source) for named in blocks):
                 return f"spec.policies[{index}]"
     return ""

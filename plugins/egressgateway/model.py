@@ -55,9 +55,6 @@ def seconds(duration: str) -> int:
     return sum(int(number) * {"h": 3600, "m": 60, "s": 1}[unit] for number, unit in _DURATION_PART.findall(duration))
 
 
-parse_block = net.block_of
-
-
 def _check_addresses(text: str) -> None:
     versions = [net.address(part).version for part in text.split(",")]
     if len(versions) != len(set(versions)):
@@ -74,7 +71,7 @@ def _check_route_target(text: str) -> None:
         raise ValueError(text)
 
 
-BLOCK = formats.Format("an address or a CIDR block", "10.0.0.5 or 10.0.0.0/24", parse_block)
+BLOCK = formats.Format("an address or a CIDR block", "10.0.0.5 or 10.0.0.0/24", net.block_of)
 ADDRESSES = formats.Format("the address of a replica", "10.0.0.5 or 10.0.0.5,fd00::5", _check_addresses)
 DURATION = formats.Format("a duration in whole seconds", "90s or 1m30s", seconds)
 ROUTE_TARGET = formats.Format("a route target", "65000:1016", _check_route_target)

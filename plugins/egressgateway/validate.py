@@ -94,7 +94,7 @@ def bgp_errors(conf: BgpConf) -> Iterator[str]:
         if duration and model.seconds(duration) and not least <= model.seconds(duration) <= most:
             yield f"spec.{field}: {duration} is out of range; choose {least}s to {most}s"
     for neighbour in spec.neighbours:
-        if special := net.special(model.parse_block(neighbour)):
+        if special := net.special(net.block_of(neighbour)):
             yield f"spec.neighbours: {neighbour} is {special}; name the address of a router"
 
 

@@ -7,8 +7,8 @@ from collections.abc import Iterator
 from ovnloom.plugins.nat.decision import Translation, decide, rules_of
 from ovnloom.plugins.nat.limits import limits_of
 from ovnloom.plugins.nat.model import OvnEip
-from ovnloom.plugins.nat.rules import RULES, OvnDnatRule, OvnSnatRule, RouterLBRule, kind_and_name, parse_block
-from ovnloom.sdk import AddressLease, ClusterConfig, Pod, View
+from ovnloom.plugins.nat.rules import RULES, OvnDnatRule, OvnSnatRule, RouterLBRule, kind_and_name
+from ovnloom.sdk import AddressLease, ClusterConfig, Pod, View, net
 
 
 def of_pod(pod: Pod, view: View, cluster: ClusterConfig) -> Iterator[str]:
@@ -45,8 +45,8 @@ def _applies_to(translation: Translation, pod: Pod, lease: AddressLease) -> bool
         if rule.spec.endpoints:
             return not set(rule.spec.endpoints).isdisjoint(lease.addresses)
         return (rule.spec.namespace or "default") == pod.metadata.namespace and rule.labels.items() <= pod.metadata.labels.items()
-    pod_blocks = [parse_block(address) for address in lease.addresses]
-    return any(parse_block(internal_ip).overlaps(pod_block) for _, internal_ip in translation.pairs for pod_block in pod_blocks)
+    pod_blocks = [net.block_of(address) for address in lease.addresses]
+    return any(net.block_of(internal_ip).overlaps(pod_block) for _, internal_ip in translation.pairs for pod_block in pod_blocks)
 
 
 def _describe(translation: Translation) -> str:

@@ -15,7 +15,7 @@ from ovnloom.plugins.nat import load_balancer
 from ovnloom.plugins.nat.decision import Translation, with_same_target
 from ovnloom.plugins.nat.pods import is_generated
 from ovnloom.plugins.nat.routing import Routing, destinations, has_gateways, routing_of
-from ovnloom.plugins.nat.rules import OVN_FIPS, OvnDnatRule, OvnFip, OvnSnatRule, kind_and_name, kind_of, parse_block
+from ovnloom.plugins.nat.rules import OVN_FIPS, OvnDnatRule, OvnFip, OvnSnatRule, kind_and_name, kind_of
 from ovnloom.sdk import ClusterConfig, Contribution, Row, RowKey, Subnet, Value, View, net, older_first, reserve_priority
 from ovnloom.sdk.replies import return_paths
 
@@ -110,7 +110,7 @@ def contributions(translation: Translation, view: View, cluster: ClusterConfig) 
 
 def target_subnets(translation: Translation, view: View) -> Sequence[Subnet]:
     sources = load_balancer.current_backends(translation, view) or translation.target.blocks
-    return view.overlapping_subnets(translation.vpc, [*map(parse_block, sources)])
+    return view.overlapping_subnets(translation.vpc, [*map(net.block_of, sources)])
 
 
 def _rows(way: Way, translation: Translation, view: View, cluster: ClusterConfig) -> Iterator[Row]:

@@ -7,7 +7,6 @@ from collections.abc import Iterator, Sequence
 from contextlib import suppress
 from typing import NamedTuple
 
-from ovnloom.plugins.nat.rules import parse_block
 from ovnloom.sdk import ClusterConfig, Kind, Object, Subnet, View, net
 from ovnloom.sdk.routes import ROUTED_VPCS, PolicyRoute, RoutedVpcSpec, StaticRoute, wanted_external_subnets
 
@@ -99,7 +98,7 @@ def destinations(routes: Sequence[Route]) -> list[net.Network]:
 def _valid(routes: Sequence[StaticRoute]) -> Iterator[Route]:
     for route in routes:
         with suppress(ValueError):  # the plugin vpc reports it
-            block = net.sloppy_network(route.cidr) if "/" in route.cidr else parse_block(route.cidr)
+            block = net.sloppy_network(route.cidr) if "/" in route.cidr else net.block_of(route.cidr)
             yield Route(block, net.address(route.next_hop_ip), route.policy == "policySrc")
 
 

@@ -26,12 +26,9 @@ def _check_port(text: str) -> None:
         raise ValueError(text)
 
 
-parse_block = net.block_of
-
-
 PROTOCOL = formats.Format("a protocol", "tcp, udp or sctp", _check_protocol)
 PORT = formats.Format("a port", "80, from 1 to 65535", _check_port)
-BLOCK = formats.Format("an address or a CIDR block", "10.0.0.0/24", parse_block)
+BLOCK = formats.Format("an address or a CIDR block", "10.0.0.0/24", net.block_of)
 _PORT_NUMBER = Field(required=True, minimum=1, maximum=65535, stored_anyway=True)
 _IP_TYPE = Field("What ipName names: an IP object when empty, or a Vip.", allowed=("", "ip", VIP))
 _VPC = Field("The Vpc of the addresses below; without them it follows from ipName.")
@@ -178,7 +175,7 @@ class OvnSnatRule(Rule):
         blocks = []
         for text in (self.spec.v4_ip_cidr, self.spec.v6_ip_cidr):
             with suppress(ValueError):  # validation reports it
-                network = parse_block(text)
+                network = net.block_of(text)
                 blocks.append(net.text(network.version, network.first) if network.first == network.last else str(network))
         return blocks
 

@@ -8,7 +8,7 @@ from typing import NamedTuple
 from ovnloom.plugins.nat.eips import lease_of
 from ovnloom.plugins.nat.model import OVN_EIPS, SWITCH_PORT, OvnEip
 from ovnloom.plugins.nat.routing import routing_of
-from ovnloom.plugins.nat.rules import VIP, OvnDnatRule, OvnFip, OvnSnatRule, RouterLBRule, Rule, last_applied, parse_block
+from ovnloom.plugins.nat.rules import VIP, OvnDnatRule, OvnFip, OvnSnatRule, RouterLBRule, Rule, last_applied
 from ovnloom.plugins.nat.switch_lb_rules import SwitchLbRule, serving
 from ovnloom.sdk import (
     IPS,
@@ -182,7 +182,7 @@ def _address_target(vpc: str, blocks: Sequence[str], fields: str, external: Subn
         if not overlapping and not _has_subnet(vpc, view):
             raise Invalid(NotYet(f"spec.vpc: there is no Vpc {shown(vpc)} with a Subnet; name the Vpc of {' and '.join(blocks)}"))
         if not overlapping:
-            inward, wanted = routing_of(vpc, external, None, view, cluster).inward, parse_block(text)
+            inward, wanted = routing_of(vpc, external, None, view, cluster).inward, net.block_of(text)
             routes = [route for route in inward if not route.by_source and route.block.overlaps(wanted)]
             if is_cluster_ip := any(map(wanted.overlaps, net.networks(cluster.service_cidr))):
                 routes = [route for route in routes if not route.is_egress]
@@ -202,7 +202,7 @@ def _has_subnet(vpc: str, view: View) -> bool:
 
 def _subnets_with(text: str, vpc: str, view: View) -> list[Subnet]:
     """The Subnets on the router of *vpc* that overlap the address or block *text*."""
-    wanted = parse_block(text)
+    wanted = net.block_of(text)
     return [subnet for subnet in view.overlapping_subnets(vpc, [wanted]) if subnet.on_router and any(map(wanted.overlaps, subnet.blocks))]
 
 

@@ -8,7 +8,7 @@ from dataclasses import replace
 from ovnloom.plugins.natgateway import qos
 from ovnloom.plugins.natgateway.entries import ROUTED_REQUEST_TTL, NatTables
 from ovnloom.plugins.natgateway.gateways import Gateway, resolve
-from ovnloom.plugins.natgateway.model import EIPS, EXTERNAL, GATEWAY_OF_POD, GATEWAYS, IptablesEIP, VpcNatGateway, block_of
+from ovnloom.plugins.natgateway.model import EIPS, EXTERNAL, GATEWAY_OF_POD, GATEWAYS, IptablesEIP, VpcNatGateway
 from ovnloom.plugins.natgateway.pod_configs import rule_entry
 from ovnloom.plugins.natgateway.replicas import Replica, replicas_of
 from ovnloom.plugins.natgateway.rules import RULES, IptablesSnatRule, NatMapping, Rule, in_effect, kind_and_name, rules_of_gateway
@@ -144,7 +144,7 @@ def _tables(gateway: Gateway, view: View) -> tuple[NatTables, dict[str, str]]:
 
 def _source_for(address: net.Address, tables: NatTables) -> tuple[str, str] | None:
     """The EIP that connections from *address* get, and the entry that says so."""
-    blocks = [block for block in map(block_of, tables.blocks) if block.contains(address)]
+    blocks = [block for block in map(net.block_of, tables.blocks) if block.contains(address)]
     return tables.outbound.get(str(address)) or (tables.blocks[str(max(blocks, key=lambda block: block.prefix))] if blocks else None)
 
 

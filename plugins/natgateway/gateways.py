@@ -9,7 +9,7 @@ from typing import NamedTuple
 from msgspec.structs import replace
 
 from ovnloom.plugins.natgateway import bgp, config, external, pod_fields
-from ovnloom.plugins.natgateway.model import GATEWAYS, Bfd, GatewaySpec, VpcNatGateway, addresses_in, block_of, family_of
+from ovnloom.plugins.natgateway.model import GATEWAYS, Bfd, GatewaySpec, VpcNatGateway, addresses_in, family_of
 from ovnloom.sdk import (
     IPS,
     NAMESPACES,
@@ -250,7 +250,7 @@ def _external_problems(spec: GatewaySpec, lan: Subnet, outside: Subnet, view: Vi
 def _route_problems(spec: GatewaySpec, lan: Subnet, outside: Subnet) -> Iterator[str]:
     for index, route in enumerate(spec.routes):
         hop, where = route.next_hop_ip, f"spec.routes[{index}]"
-        if block_of(route.cidr) in (*lan.blocks, *outside.blocks):
+        if net.block_of(route.cidr) in (*lan.blocks, *outside.blocks):
             yield f"{where}.cidr: the gateway is in {route.cidr} itself; take the route out"
         elif hop in VIA_VPC_ROUTER and not _of_family(lan, route.cidr):
             yield f"{where}.cidr: Subnet {lan.metadata.name} has no gateway of the family of {route.cidr}; take the route out"

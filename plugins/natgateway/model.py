@@ -30,15 +30,12 @@ def addresses_in(text: str) -> tuple[str, ...]:
     return tuple(map(str, addresses))
 
 
-block_of = net.block_of
-
-
 def family_of(address: str) -> int:
     return 6 if ":" in address else 4
 
 
 ADDRESSES = formats.Format("an address, or one of each family", "10.0.0.5 or 10.0.0.5,fd00::5", addresses_in)
-BLOCK = formats.Format("a CIDR block", "10.0.0.0/24", block_of)
+BLOCK = formats.Format("a CIDR block", "10.0.0.0/24", net.block_of)
 
 
 class Toleration(Fields, omit_defaults=True):

@@ -18,7 +18,6 @@ from ovnloom.plugins.natgateway.model import (
     IptablesEIP,
     QoSPolicy,
     VpcNatGateway,
-    block_of,
 )
 from ovnloom.plugins.natgateway.rules import RULES, IptablesSnatRule, NatMapping, Rule, kind_of
 from ovnloom.plugins.natgateway.settings import NatGatewayConfig
@@ -256,13 +255,13 @@ class NatGatewayPlugin(Plugin):
         lan = view.applied_subnet(obj.spec.subnet) if obj else None
         if obj is None or lan is None:
             return
-        remote = [internal for internal in mapping.internal if not any(block.overlaps(block_of(internal)) for block in lan.blocks)]
+        remote = [internal for internal in mapping.internal if not any(block.overlaps(net.block_of(internal)) for block in lan.blocks)]
         gateway = gateways.resolve(obj, view, self.cluster).gateway if remote else None  # the usual rule reads no other Subnet
         if gateway is None:
             return
         field = "internalCIDR" if isinstance(rule, IptablesSnatRule) else "internalIp"
         for internal in remote:
-            if not pod_configs.reaches_in_vpc(gateway, block_of(internal), view, self.cluster):
+            if not pod_configs.reaches_in_vpc(gateway, net.block_of(internal), view, self.cluster):
                 yield (
                     f"spec.{field}: {internal} is in no Subnet of Vpc {gateway.spec.vpc}, and gateway {gateway.name} has no route to it; "
                     "correct it, or add it to spec.routes of the gateway"

@@ -10,7 +10,7 @@ from msgspec.structs import replace
 from ovnloom.plugins.natgateway import qos
 from ovnloom.plugins.natgateway.entries import EIP_PREFIX, GATEWAY_ENTRY, EipEntry, Entry, GatewayEntry, Route, RuleEntry
 from ovnloom.plugins.natgateway.gateways import VIA_VPC_ROUTER, Gateway
-from ovnloom.plugins.natgateway.model import BGP, EIPS, EXTERNAL, INITIALIZED, INTERNAL, IptablesEIP, block_of, family_of
+from ovnloom.plugins.natgateway.model import BGP, EIPS, EXTERNAL, INITIALIZED, INTERNAL, IptablesEIP, family_of
 from ovnloom.plugins.natgateway.replicas import Replica, holder_of_addresses
 from ovnloom.plugins.natgateway.rows import internal_blocks
 from ovnloom.plugins.natgateway.rules import RULES, NatMapping, Rule, rules_of_gateway
@@ -84,7 +84,7 @@ def of_replicas(plugin: Plugin, gateway: Gateway, replicas: Sequence[Replica], c
 
 def reaches_in_vpc(gateway: Gateway, block: net.Network, view: View, cluster: ClusterConfig) -> bool:
     """Whether the gateway's Pods send traffic for some address of *block* into the Vpc."""
-    routed = (block_of(route.destination) for route in _routes(gateway, view, cluster) if route.link == INTERNAL)
+    routed = (net.block_of(route.destination) for route in _routes(gateway, view, cluster) if route.link == INTERNAL)
     return any(reached.overlaps(block) for reached in (*gateway.lan.blocks, *routed))
 
 
@@ -112,7 +112,7 @@ def _routes(gateway: Gateway, view: View, cluster: ClusterConfig) -> Iterator[Ro
         if block.version in routers and block.prefix and not connected:
             yield into_vpc(block, routers[block.version])
     for route in gateway.spec.routes:
-        block = block_of(route.cidr)
+        block = net.block_of(route.cidr)
         if route.next_hop_ip in VIA_VPC_ROUTER:
             yield from [into_vpc(block, routers[block.version])] if block.version in routers else ()
         else:

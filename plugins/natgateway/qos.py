@@ -21,9 +21,8 @@ from ovnloom.plugins.natgateway.model import (
     IptablesEIP,
     QoSPolicy,
     VpcNatGateway,
-    block_of,
 )
-from ovnloom.sdk import Invalid, NotYet, View, field_errors, older_first, shown
+from ovnloom.sdk import Invalid, NotYet, View, field_errors, net, older_first, shown
 
 _NUMBER = re.compile(r"[0-9]{1,6}(\.[0-9]{1,6})?")
 NOT_READY = "QoSPolicyNotReady"  # the author of the policy is told why
@@ -64,7 +63,7 @@ def _match(rule: BandwidthRule) -> tuple[str, str] | None:
     """``src`` or ``dst``, and the block."""
     try:
         side, block = rule.match_value.split()
-        return (side, str(block_of(block))) if side in ("src", "dst") else None
+        return (side, str(net.block_of(block))) if side in ("src", "dst") else None
     except ValueError:
         return None
 

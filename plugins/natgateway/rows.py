@@ -6,7 +6,7 @@ from collections.abc import Iterable, Iterator, Sequence
 from hashlib import sha256
 
 from ovnloom.plugins.natgateway.gateways import Gateway
-from ovnloom.plugins.natgateway.model import EIPS, addresses_in, block_of, family_of
+from ovnloom.plugins.natgateway.model import EIPS, addresses_in, family_of
 from ovnloom.plugins.natgateway.replicas import Replica, monitor_name
 from ovnloom.plugins.natgateway.rules import rules_of_gateway
 from ovnloom.sdk import CONDITIONED_NODES, SUBNETS, Row, RowKey, SetElement, Value, View, net, reserve_priority
@@ -23,7 +23,7 @@ MONITOR_NETWORK = "169.254.0.1/30"  # a router port needs one; nothing is connec
 def internal_blocks(gateway: Gateway, view: View) -> list[net.Network]:
     """The blocks of ``internalSubnets`` and ``internalCIDRs``."""
     subnets = filter(None, map(view.applied_subnet, gateway.spec.internal_subnets))
-    return sorted({*(block for subnet in subnets for block in subnet.blocks), *map(block_of, gateway.spec.internal_cidrs)})
+    return sorted({*(block for subnet in subnets for block in subnet.blocks), *map(net.block_of, gateway.spec.internal_cidrs)})
 
 
 def set_prefix(gateway: Gateway) -> str:
@@ -88,20 +88,20 @@ def _routed(sources: Iterable[str], routes: Sequence[StaticRoute], vpc: str, vie
     tables = {block: subnet.spec.route_table for subnet in view.select(SUBNETS, "vpc", vpc) for block in subnet.applied_blocks}
     tables = tables if any(tables.values()) else {}
     for text in sources:
-        source = block_of(text)
+        source = net.block_of(text)
         parts = {text if block.covers(source) else str(block): table for block, table in tables.items() if block.overlaps(source)}
         for part, table in (parts if any(parts.values()) else {text: ""}).items():
             for route in (route for route in routes if route.route_table == table):
-                if route.policy != "policySrc" or (only := block_of(route.cidr)).covers(block_of(part)):
+                if route.policy != "policySrc" or (only := net.block_of(route.cidr)).covers(net.block_of(part)):
                     yield part
-                elif block_of(part).covers(only):
+                elif net.block_of(part).covers(only):
                     yield str(only)
 
 
 def _applies_to(route: StaticRoute, destination: net.Network) -> bool:
     """Whether *route* is valid, and would carry traffic to *destination* if the router had no port there."""
     try:
-        block = block_of(route.cidr)
+        block = net.block_of(route.cidr)
     except ValueError:
         return False
     is_valid = net.is_address(route.next_hop_ip) and family_of(route.next_hop_ip) == destination.version

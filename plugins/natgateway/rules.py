@@ -11,7 +11,7 @@ from typing import Annotated, Any, NamedTuple, TypeAlias
 
 import msgspec
 
-from ovnloom.plugins.natgateway.model import ADDRESSES, READY_REASON, addresses_in, block_of, family_of
+from ovnloom.plugins.natgateway.model import ADDRESSES, READY_REASON, addresses_in, family_of
 from ovnloom.sdk import Crd, Field, Fields, Kind, Object, Status, View, formats, net, older_first
 
 SHARE, EXCLUSIVE = "share", "exclusive"
@@ -19,7 +19,7 @@ SHARE, EXCLUSIVE = "share", "exclusive"
 
 def blocks_in(text: str) -> tuple[str, ...]:
     """Parses CIDR blocks with commas between into normal form. Raises ``ValueError``."""
-    return tuple(map(str, sorted({block_of(part.strip()) for part in text.split(",")})))
+    return tuple(map(str, sorted({net.block_of(part.strip()) for part in text.split(",")})))
 
 
 def port_number(text: str) -> int:
