@@ -42,12 +42,12 @@ def facts(plan: Plan) -> dict[str, str]:
     return {"code": made.key if made else "", "chart": chart_key(plan)}
 
 
-def install(plan: Plan, board: Board) -> dict[str, str]:
+def install(plan: Plan, board: Board, *values: Path, chart: Path = CHART) -> dict[str, str]:
     """Installs the product and the test pods; returns the facts to remember. Raises ``CommandFailed``."""
     with board.live():
         with board.step("helm install"):
             kubectl(plan, "label", "--overwrite", "node", *plan.masters, "kube-ovn/role=master")
-            helm(plan)
+            helm(plan, *values, chart=chart)
         with board.step("nodes Ready"):
             wait_nodes(plan)
         with board.step("CoreDNS and test pods"):
@@ -89,14 +89,17 @@ def bed_values(plan: Plan) -> str:
     return values
 
 
-def helm(plan: Plan, *values: Path) -> None:
+def helm(plan: Plan, *values: Path, chart: Path = CHART) -> None:
     """Installs the chart with the cluster's values, and *values* over them. Raises ``CommandFailed`` with Helm's words."""
     own = plan.folder / "values.yaml"
     own.write_text(bed_values(plan))
-    argv = [str(plan.bin / "helm"), "upgrade", "--install", RELEASE, str(CHART), "-n", NAMESPACE, UNCHECKED, "--force-conflicts"]
-    argv += [word for file in (own, *values) for word in ("-f", str(file))]
+    files = [f"--values={file}" for file in (own, *values)]
+    patiently(lambda: run_helm(plan, "upgrade", "--install", RELEASE, str(chart), UNCHECKED, "--force-conflicts", *files))
+
+
+def run_helm(plan: Plan, *arguments: str) -> str:
     home = {f"HELM_{kind}_HOME": str(plan.folder / "helm") for kind in ("CACHE", "CONFIG", "DATA")}
-    patiently(lambda: run(in_lan(plan, *argv), env=kubernetes_environment(plan) | home))
+    return run(in_lan(plan, str(plan.bin / "helm"), "-n", NAMESPACE, *arguments), env=kubernetes_environment(plan) | home)
 
 
 def apply_manifests(plan: Plan) -> None:

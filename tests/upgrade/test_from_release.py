@@ -1,0 +1,102 @@
+"""docs/upgrade.md, from a released commit to this checkout and back, while a host has connections through each kind of gateway.
+
+``OVNLOOM_UPGRADE_FROM`` names another commit that has these gateways. The tests run in their order on one cluster.
+"""
+
+from __future__ import annotations
+
+import json
+import os
+from collections.abc import Iterator
+from uuid import uuid4
+
+import pytest
+
+from ovnloom.sandbox import build, install, store, teardown
+from ovnloom.sandbox.cluster import boot_bare
+from ovnloom.sandbox.container import Machine
+from ovnloom.sandbox.paths import default_cache
+from ovnloom.sandbox.plan import Options, make_plan
+from ovnloom.sandbox.progress import Board
+from ovnloom.sdk.workloads import TEMPLATE_HASH
+from tests.e2e.cluster import SYSTEM, TOOLS, Cluster, Json, ping, pod_spec
+from tests.e2e.test_outages import EGRESS, OVN, Scene, custom, scene
+from tests.upgrade.released import Release, build_release
+
+__all__ = ["scene"]
+pytestmark = pytest.mark.node
+
+
+@pytest.fixture(scope="module")
+def release() -> Release:
+    return build_release(default_cache(), os.environ.get("OVNLOOM_UPGRADE_FROM", "55e9cad0"))
+
+
+@pytest.fixture(scope="module")
+def cluster(release: Release, tmp_path_factory: pytest.TempPathFactory) -> Iterator[Cluster]:
+    plan, board = make_plan(default_cache(), f"t{uuid4().hex[:8]}", Options()), Board()
+    values = tmp_path_factory.mktemp("release") / "values.yaml"
+    values.write_text(json.dumps({"global": {"images": {"kubeovn": {"tag": release.tag}}}}))
+    build.build_all(plan, board, install=False)
+    try:
+        boot_bare(plan, board)
+        for node in plan.nodes:
+            store.import_archive(Machine(plan, node), release.image)
+            Cluster(plan).on(node, "cp", "/usr/lib/cni/loopback", "/usr/lib/cni/portmap", "/opt/cni/bin")  # 0.1 does not install them
+        install.install(plan, board, values, chart=release.chart)
+        yield Cluster(plan)
+    finally:
+        teardown.down(plan)
+
+
+@pytest.fixture(scope="module")
+def dns(scene: Scene) -> Iterator[None]:
+    scene.cluster.create(custom("VpcDns", OVN, vpc=OVN, subnet=f"{OVN}-pods", replicas=1))
+    scene.cluster.wait("condition=Ready", f"vpc-dnses/{OVN}")
+    yield
+    scene.cluster.delete("vpc-dnses", OVN)
+
+
+def templates(cluster: Cluster) -> dict[str, Json]:
+    """The Pod templates that the controller writes, without what the upgrade notes say will change: the image and the eligible nodes."""
+    workloads = [one for namespace in (SYSTEM, EGRESS) for one in cluster.all("deployment,statefulset", namespace)]
+    found = {one["metadata"]["name"]: one["spec"]["template"] for one in workloads if one["metadata"].get("ownerReferences")}
+    for name, template in found.items():
+        if not name.startswith("vpc-dns-"):
+            template["metadata"]["annotations"].pop(TEMPLATE_HASH, None)
+            template["spec"]["affinity"].pop("nodeAffinity", None)
+            template["spec"] |= {"nodeSelector": None, "containers": [one | {"image": ""} for one in template["spec"]["containers"]]}
+    return found
+
+
+def switch_to(scene: Scene, tag: str, *helm: str) -> None:
+    """Runs Helm under traffic. Afterwards the gateways have the image *tag*, and a new Pod has a network."""
+    cluster = scene.cluster
+
+    def all_have_it() -> bool:
+        return {pod["spec"]["containers"][0]["image"].rpartition(":")[2] for pod in scene.gateway_pods()} == {tag}
+
+    with scene.connections(print, helm[0]), install.explained(cluster.plan):
+        install.run_helm(cluster.plan, *helm)
+        install.wait_rollout(cluster.plan)
+        cluster.eventually(all_have_it, f"gateways with the image {tag}", 300)
+        scene.wait_for_replicas()
+        scene.check()
+    install.check_pods(cluster.plan)
+    [new] = cluster.run_pods("default", pod_spec("default", f"after-{helm[0]}", node="node2", image=TOOLS, command=("sleep", "infinity")))
+    cluster.inside(new, *ping(cluster.pod("default", "a1").addresses["4"]))
+    status = ("-n", SYSTEM, "exec", "deployment/kube-ovn-controller", "--", "ovnloom", "status")
+    cluster.eventually(lambda: "Nothing is wrong." in cluster.kubectl(*status), "a status without problems")
+
+
+@pytest.mark.usefixtures("dns")
+def test_upgrade(scene: Scene) -> None:
+    before = templates(scene.cluster)
+    arguments = (install.RELEASE, str(install.CHART), "--reset-then-reuse-values", "--set=global.images.kubeovn.tag=dev")
+    switch_to(scene, "dev", "upgrade", *arguments)
+    assert len(before) == 3
+    assert templates(scene.cluster) == before, "a change of a template replaces the Pods"
+
+
+def test_rollback(scene: Scene, release: Release) -> None:
+    switch_to(scene, release.tag, "rollback", install.RELEASE)
