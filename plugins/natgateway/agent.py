@@ -57,6 +57,8 @@ class NatGatewayAgent(Plugin):
         tables = NatTables(rules)
         yield from (Sysctl(_FORWARDING[family], "1") for family in gateway.families)
         yield from (Sysctl(f"net/ipv4/conf/{link}/send_redirects", "0") for link in ("all", INTERNAL, EXTERNAL))
+        # After a failback, segments are outside the window that conntrack last saw. Otherwise they would not be translated.
+        yield Sysctl("net/netfilter/nf_conntrack_tcp_be_liberal", "1")
         for route in gateway.routes:
             value = PodRoute(route.destination, (NextHop(route.link, route.gateway, onlink=route.onlink),), mtu=route.mtu)
             yield value if route.destination.endswith("/0") else ForEntry(GATEWAY_ENTRY, value)  # no rule works without the default route

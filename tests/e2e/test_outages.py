@@ -70,10 +70,10 @@ class Scene:
         return set(self.cluster.inside(self.pods[vpc], "sh", "-ec", f"for _ in $(seq 8); do {request}; echo; done").split())
 
     @contextmanager
-    def connections(self, record: Record, name: str) -> Iterator[None]:
-        """The host holds a TCP connection to each FIP. None may break."""
+    def connections(self, record: Record, name: str, vpcs: tuple[str, ...] = (OVN, NAT)) -> Iterator[None]:
+        """The host holds a TCP connection to the FIP of each of *vpcs*. None may break."""
         streams = {}
-        for vpc in (OVN, NAT):
+        for vpc in vpcs:
             for family in self.cluster.families:
                 hold = ("python3", "-c", PROBE, "hold", f"{OUTSIDE[family]}{SEEN_AS[vpc][0]}", str(ECHO_PORT))
                 streams[f"{vpc} IPv{family}"] = Stream(datacentre.on_host(self.cluster.plan, "vlan10", *hold))

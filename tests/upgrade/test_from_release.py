@@ -1,4 +1,4 @@
-"""docs/upgrade.md, from a released commit to this checkout and back, while a host has connections through each kind of gateway.
+"""docs/upgrade.md, from a released commit to this checkout and back, with each kind of gateway, while a host has connections to the FIPs.
 
 ``OVNLOOM_UPGRADE_FROM`` names another commit that has these gateways. The tests run in their order on one cluster.
 """
@@ -20,7 +20,7 @@ from ovnloom.sandbox.plan import Options, make_plan
 from ovnloom.sandbox.progress import Board
 from ovnloom.sdk.workloads import TEMPLATE_HASH
 from tests.e2e.cluster import SYSTEM, TOOLS, Cluster, Json, ping, pod_spec
-from tests.e2e.test_outages import EGRESS, OVN, Scene, custom, scene
+from tests.e2e.test_outages import EGRESS, NAT, OVN, Scene, custom, scene
 from tests.upgrade.released import Release, build_release
 
 __all__ = ["scene"]
@@ -69,14 +69,14 @@ def templates(cluster: Cluster) -> dict[str, Json]:
     return found
 
 
-def switch_to(scene: Scene, tag: str, *helm: str) -> None:
-    """Runs Helm under traffic. Afterwards the gateways have the image *tag*, and a new Pod has a network."""
+def switch_to(scene: Scene, tag: str, *helm: str, connected: tuple[str, ...] = (OVN, NAT)) -> None:
+    """Runs Helm under traffic to the Vpcs *connected*. Afterwards the gateways have the image *tag*, and a new Pod has a network."""
     cluster = scene.cluster
 
     def all_have_it() -> bool:
         return {pod["spec"]["containers"][0]["image"].rpartition(":")[2] for pod in scene.gateway_pods()} == {tag}
 
-    with scene.connections(print, helm[0]), install.explained(cluster.plan):
+    with scene.connections(print, helm[0], connected), install.explained(cluster.plan):
         install.run_helm(cluster.plan, *helm)
         install.wait_rollout(cluster.plan)
         cluster.eventually(all_have_it, f"gateways with the image {tag}", 300)
@@ -99,4 +99,5 @@ def test_upgrade(scene: Scene) -> None:
 
 
 def test_rollback(scene: Scene, release: Release) -> None:
-    switch_to(scene, release.tag, "rollback", install.RELEASE)
+    """A NAT gateway of 0.1 may reset connections when it fails back, so none is held through it."""
+    switch_to(scene, release.tag, "rollback", install.RELEASE, connected=(OVN,))

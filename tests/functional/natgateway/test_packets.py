@@ -217,3 +217,26 @@ def test_connections_of_a_fip_survive_a_new_pod_and_others_are_reset(lab: Lab) -
         accepted.send(b"in")
         with pytest.raises(ConnectionResetError):
             accepted.recv(2)
+
+
+@pytest.mark.parametrize(("family", "kilobytes"), [(4, 500), (6, 5)])
+def test_a_connection_of_a_fip_survives_a_failover_and_the_failback(lab: Lab, family: int, kilobytes: int) -> None:
+    """The first Pod still tracks the connection, with sequence numbers that are long past."""
+    ends = connection(lab, f"{OUTSIDE[family]}{SERVER}", (f"{OUTSIDE[family]}{FLOATING_EIP}", 9100), (f"{INSIDE[family]}{FLOATING}", 9100))
+
+    def talk(rounds: int) -> None:
+        for sender, receiver in [ends, ends[::-1]] * rounds:
+            sender.sendall(bytes(1000))
+            assert len(receiver.recv(1000)) == 1000
+
+    first = lab.pod
+    talk(1)
+    for host in (lab.vpc, lab.outside):
+        host.run("ip link set pod nomaster down; ip link set pod name first")
+    lab.start_pod()
+    talk(kilobytes)
+    lab.pod.run("ip link delete net1; ip link delete eth0")
+    lab.pod = first
+    for host in (lab.vpc, lab.outside):
+        host.run("ip link set first name pod; ip link set pod master eth0 up; ip neighbour flush all")
+    talk(2)
