@@ -40,6 +40,7 @@ async def test_a_guest_migrates_and_keeps_its_connection(ovn: Ovn) -> None:
                 cluster.bridge(target.pod)
                 await target.start(image, cluster.stack, receives=True)
                 cluster.report(instance, kubevirt.handed_over(job, source.pod.manifest, target.pod.manifest))
+                await cluster.bound_to(source.pod, target.pod)  # an earlier RARP is lost, and only the report below would move the port
                 before, first = await probes.lost_since(first)
 
                 outcome = await source.migrate(target.incoming, cancelled=cancelled)
