@@ -1,72 +1,39 @@
 """The local Open vSwitch database: a copy of the rows that the agent reads, and ``commit`` to write.
 
-The session runs in a thread of ovsdbapp, which passes changes to the event loop as frozen values. When ``commit``
-returns, its changes are in the copy.
+When ``commit`` returns, its changes are in the copy.
 """
 
 from __future__ import annotations
 
 import asyncio
 from collections.abc import Callable, Iterable, Mapping, Sequence
-from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass, field
 from typing import Any, TypeAlias
 
 import structlog
-from ovs.db.idl import SchemaHelper
-from ovsdbapp import exceptions
-from ovsdbapp.backend.ovs_idl.command import BaseCommand
-from ovsdbapp.backend.ovs_idl.connection import Connection, OvsdbIdl
-from ovsdbapp.backend.ovs_idl.transaction import Transaction
 
 from ovnloom.core.base.wait import Signal
+from ovnloom.core.ovn.client import Client
+from ovnloom.core.ovn.connection import Options, Status
 from ovnloom.core.process import process_metrics
+from ovnloom.sdk.internal.ovn import monitor
 
 log = structlog.get_logger()
 
 Operation: TypeAlias = Mapping[str, Any]
 
-_MAP = {"type": {"key": "string", "value": "string", "min": 0, "max": "unlimited"}}
-_OPTIONAL = {"type": {"key": "string", "min": 0, "max": 1}}
-_NUMBER = {"type": {"key": "integer", "min": 0, "max": 1}}
-_NUMBERS = {"type": {"key": "integer", "min": 0, "max": "unlimited"}}
-
-
-def _references(table: str, most: int | str = "unlimited") -> dict[str, Any]:
-    return {"type": {"key": {"type": "uuid", "refTable": table}, "min": 0, "max": most}}
-
-
-_TEXT = {"type": "string"}
-_QUEUES = {"type": {"key": "integer", "value": {"type": "uuid", "refTable": "Queue"}, "min": 0, "max": "unlimited"}}
-_COLUMNS: dict[str, dict[str, Any]] = {
-    "Open_vSwitch": {"external_ids": _MAP, "bridges": _references("Bridge")},
-    "Bridge": {"name": _TEXT, "ports": _references("Port"), "mirrors": _references("Mirror"), "external_ids": _MAP},
-    "Port": {"name": _TEXT, "interfaces": _references("Interface"), "qos": _references("QoS", 1), "trunks": _NUMBERS},
-    "Interface": {
-        "name": _TEXT,
-        "type": _TEXT,
-        "mac": _OPTIONAL,
-        "mtu_request": _NUMBER,
-        "external_ids": _MAP,
-        "error": _OPTIONAL,
-        "ofport": _NUMBER,
-    },
-    "QoS": {"type": _TEXT, "other_config": _MAP, "queues": _QUEUES, "external_ids": _MAP},
-    "Queue": {"other_config": _MAP, "external_ids": _MAP},
-    "Mirror": {
-        "name": _TEXT,
-        "select_all": {"type": "boolean"},
-        "select_src_port": _references("Port"),
-        "select_dst_port": _references("Port"),
-        "output_port": _references("Port", 1),
-        "filter": _OPTIONAL,
-        "external_ids": _MAP,
-    },
+_COLUMNS = {
+    "Open_vSwitch": ["external_ids"],
+    "Bridge": ["name", "ports", "mirrors", "external_ids"],
+    "Port": ["name", "qos", "trunks"],
+    "Interface": ["name", "type", "mac", "mtu_request", "external_ids", "error", "ofport"],
+    "QoS": ["type", "other_config", "queues", "external_ids"],
+    "Queue": ["other_config", "external_ids"],
+    "Mirror": ["name", "select_all", "select_src_port", "select_dst_port", "output_port", "filter", "external_ids"],
 }
 _TRAFFIC = ("QoS", "Queue", "Mirror")  # what happens to packets beside the flows
-# The columns that are read, as ovs-vswitchd.conf.db(5) types them; the server is asked for no others.
-_SCHEMA: dict[str, Any] = {"name": "Open_vSwitch", "version": "8.0.0", "tables": {}}
-_SCHEMA["tables"] = {table: {"columns": columns} for table, columns in _COLUMNS.items()}
+# A Pod may start while the switch restarts, so pauses are short. A unix socket needs no probes.
+_OPTIONS = Options(probe=0, backoff=(0.1, 1.0))
 
 
 @dataclass(frozen=True, slots=True)
@@ -128,7 +95,7 @@ class Mirror:
     filter: str = ""
 
 
-ATTEMPT = 2.0  # seconds of waiting for a first connection, after which it is asked whether to go on
+GRACE = 2.0  # seconds that a cancelled commit, or the end of the connection, is waited for
 
 
 class SwitchError(RuntimeError):
@@ -161,53 +128,41 @@ class Switch:
             "Mirror": self.mirrors,
         }
         self._names: dict[tuple[str, str], str] = {}
-        self._session: _Session | None = None
-        self._connection: Connection | None = None
-        self._writer = ThreadPoolExecutor(1, thread_name_prefix="ovsdb-commit")
-        self._starting: asyncio.Task[None] | None = None
+        self._mirror = monitor.Mirror(_COLUMNS, self._apply)
+        self._client: Client | None = None
 
     def start(self) -> None:
         """Starts to connect in the background, until it succeeds; see ``connected`` and ``changes``."""
-        self._session = _Session(self, asyncio.get_running_loop())
-        self._connection = Connection(self._session, timeout=ATTEMPT)
-        self._starting = asyncio.create_task(self._connect(self._connection))
+        self._client = Client(self.endpoint, "Open_vSwitch", self._mirror, _OPTIONS)
+        asyncio.get_running_loop().call_later(GRACE, self._warn_if_absent)
 
-    async def _connect(self, connection: Connection) -> None:
-        while True:
-            try:
-                await asyncio.get_running_loop().run_in_executor(self._writer, connection.start)
-                return
-            except exceptions.TimeoutException:
-                log.warning("switch.absent", endpoint=self.endpoint)
+    def _warn_if_absent(self) -> None:
+        if self._client and not self.connected:
+            log.warning("switch.absent", endpoint=self.endpoint)
 
     async def stop(self) -> None:
-        if self._starting:
-            self._starting.cancel()
-        if self._connection and self._connection.is_running:
-            await asyncio.to_thread(self._connection.stop, 2.0)
-        self._writer.shutdown(wait=False, cancel_futures=True)
+        if client := self._client:
+            self._client = None
+            await client.stop(GRACE)
 
     async def commit(self, operations: Sequence[Operation]) -> None:
         """Sends *operations* (RFC 7047, section 5.2) as one transaction. Raises ``SwitchError``."""
         if not operations:
             return
-        if not self.connected or self._connection is None:
+        if not self.connected or self._client is None:
             raise SwitchError(f"no connection to the local switch at {self.endpoint}")
         self.commits += 1
-        transaction = Transaction(self._session_api(), self._connection, timeout=self.timeout, check_error=True, log_errors=False)
-        transaction.add(_Operations(self._session_api(), operations))
+        sent = self._client.transact(operations)
         try:
             with process_metrics.transaction("Open_vSwitch"):
-                await asyncio.shield(sent := asyncio.get_running_loop().run_in_executor(self._writer, transaction.commit))
+                await asyncio.wait([sent], timeout=self.timeout)
+                if not sent.done():
+                    raise SwitchError(f"the local switch has not answered for {self.timeout:g} s")
+                if (answer := sent.result()).status is not Status.DONE:
+                    raise SwitchError(f"the local switch refused: {answer.error or 'the connection was lost'}")
         except asyncio.CancelledError:  # the caller's undo has to see what was written
-            await asyncio.wait([sent], timeout=ATTEMPT)
+            await asyncio.wait([sent], timeout=GRACE)
             raise
-        except (RuntimeError, exceptions.TimeoutException) as error:
-            raise SwitchError(f"the local switch refused: {error}") from error
-
-    def _session_api(self) -> _Api:
-        assert self._session is not None
-        return _Api(self._session)
 
     @property
     def userspace(self) -> bool:
@@ -222,11 +177,12 @@ class Switch:
         held = self.ports.get(port)
         return next((name for name, bridge in self.bridges.items() if held.uuid in bridge.ports), "") if held else ""
 
-    # called in the loop, by the session
-
-    def _apply(self, connected: bool, changes: Iterable[tuple[str, str, Any]]) -> None:
+    def _apply(self, changed: Iterable[tuple[str, str]]) -> None:
         interfaces: dict[str, None] = {}
-        for table, uuid, value in changes:
+        connected = self._mirror.connected
+        for table, uuid in changed:
+            row = self._mirror.tables[table].get(uuid)
+            value = None if row is None else _value(table, uuid, row)
             old = self._forget(table, uuid)
             if table in _TRAFFIC or getattr(old, "qos", "") != getattr(value, "qos", ""):
                 self.traffic_changes += 1
@@ -253,91 +209,34 @@ class Switch:
     def _forget(self, table: str, uuid: str) -> Any:
         """What was known of the row, if anything."""
         name = self._names.pop((table, uuid), None)
+        known = self._table(table).get(name) if name is not None else None
         # a port that is made again under its old name: the new row may have been seen before the old one went
-        if name is not None and all(other != name for (t, _), other in self._names.items() if t == table):
-            return self._table(table).pop(name, None)
-        return None
+        return self._table(table).pop(name) if name is not None and known and known.uuid == uuid else None
 
 
-class _Session(OvsdbIdl):  # type: ignore[misc]  # the library is untyped
-    """Runs in ovsdbapp's thread."""
+def _value(table: str, uuid: str, row: Mapping[str, Any]) -> Any:
+    def elements(column: str) -> list[Any]:
+        value = row.get(column, [])
+        return value if isinstance(value, list) else [value]
 
-    def __init__(self, switch: Switch, loop: asyncio.AbstractEventLoop) -> None:
-        helper = SchemaHelper(schema_json=_SCHEMA)
-        for table, columns in _COLUMNS.items():
-            helper.register_columns(table, list(columns))
-        super().__init__(switch.endpoint, helper)
-        # The default waits up to 8 s between attempts: too long for a pod that starts while the switch is restarted.
-        self._session.reconnect.set_backoff(100, 1000)
-        self._session.reconnect.set_probe_interval(0)  # a unix socket tells when its peer is gone
-        self._switch, self._loop = switch, loop
-        self._dirty: dict[tuple[str, Any], Any] = {}
-        self._known: set[tuple[str, Any]] = set()
-        self._was_connected = False
+    def text(column: str) -> str:
+        return "".join(elements(column))
 
-    def notify(self, event: str, row: Any, updates: Any = None) -> None:
-        self._dirty[row._table.name, row.uuid] = row
-
-    def run(self) -> bool:
-        changed: bool = super().run()
-        connected = self._session.is_connected() and self.state == self.IDL_S_MONITORING
-        if self._dirty or changed or connected != self._was_connected:
-            self._was_connected = connected
-            self._publish(connected)
-        return changed
-
-    def _publish(self, connected: bool) -> None:
-        present = {(table, uuid) for table, content in self.tables.items() for uuid in content.rows}
-        # rows that went while we were away give no event: compare
-        changes = [(table, str(uuid), None) for table, uuid in self._known - present]
-        fresh = [key for key in {**self._dirty, **dict.fromkeys(present - self._known)} if key in present]
-        changes += [(table, str(uuid), _value(table, self.tables[table].rows[uuid])) for table, uuid in fresh]
-        self._dirty.clear()
-        self._known = present
-        if not self._loop.is_closed():
-            self._loop.call_soon_threadsafe(self._switch._apply, connected, changes)
-
-
-def _value(table: str, row: Any) -> Any:
+    ids = row.get("external_ids", {})
     if table == "Open_vSwitch":
-        return dict(row.external_ids)
+        return ids
     if table == "Bridge":
-        return Bridge(row.name, str(row.uuid), _uuids(row.ports), dict(row.external_ids), _uuids(row.mirrors))
+        return Bridge(row["name"], uuid, frozenset(elements("ports")), ids, frozenset(elements("mirrors")))
     if table == "Port":
-        return Port(row.name, str(row.uuid), "".join(_uuids(row.qos)), frozenset(row.trunks))
+        return Port(row["name"], uuid, text("qos"), frozenset(elements("trunks")))
     if table == "QoS":
-        queues = {number: str(queue.uuid) for number, queue in row.queues.items()}
-        return Qos(str(row.uuid), row.type, dict(row.other_config), queues, dict(row.external_ids))
+        return Qos(uuid, row["type"], row["other_config"], {number: queue for number, (_, queue) in row["queues"].items()}, ids)
     if table == "Queue":
-        return Queue(str(row.uuid), dict(row.other_config), dict(row.external_ids))
+        return Queue(uuid, row["other_config"], ids)
     if table == "Mirror":
-        selected = (row.select_all, _uuids(row.select_src_port), _uuids(row.select_dst_port))
-        return Mirror(str(row.uuid), row.name, *selected, "".join(_uuids(row.output_port)), dict(row.external_ids), "".join(row.filter))
-    texts = ("".join(row.mac), "".join(row.error), dict(row.external_ids))
-    return Interface(row.name, str(row.uuid), row.type, *texts, mtu_request=sum(row.mtu_request), number=sum(row.ofport))
-
-
-def _uuids(rows: Iterable[Any]) -> frozenset[str]:
-    return frozenset(str(row.uuid) for row in rows)
-
-
-class _Api:
-    """The part of an API object that ovsdbapp's commands and transactions use."""
-
-    def __init__(self, idl: _Session) -> None:
-        self.idl = idl
-
-
-class _Operations(BaseCommand):  # type: ignore[misc]  # the library is untyped
-    """The one command: operations as they are."""
-
-    def __init__(self, api: _Api, operations: Sequence[Operation]) -> None:
-        super().__init__(api)
-        self.operations = operations
-
-    def run_idl(self, txn: Any) -> None:
-        for operation in self.operations:
-            txn.add_op(dict(operation))
+        selected = (row["select_all"], frozenset(elements("select_src_port")), frozenset(elements("select_dst_port")))
+        return Mirror(uuid, row["name"], *selected, text("output_port"), ids, text("filter"))
+    return Interface(row["name"], uuid, row["type"], text("mac"), text("error"), ids, sum(elements("mtu_request")), sum(elements("ofport")))
 
 
 def add_port(bridge: str, name: str, *, type: str = "", mac: str = "", external_ids: Mapping[str, str]) -> list[Operation]:

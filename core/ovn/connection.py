@@ -1,30 +1,30 @@
 """The thread that talks to the database: ovsdbapp's connection, with an ``ovs`` session that keeps no rows of its own.
 
-It passes updates and answers to the event loop in the order in which the server sends them. ``ovs`` and ``ovsdbapp`` are untyped; in core
-only this module and ``jsonrpc.py`` use them.
+``client.py`` is its side in the event loop. ``ovs`` and ``ovsdbapp`` are untyped; only this module and ``jsonrpc.py`` use them.
 """
 
 from __future__ import annotations
 
 import select
 import threading
-from collections.abc import Callable, Iterable, Sequence
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from enum import Enum
-from typing import Any, ClassVar, Protocol
+from typing import Any, ClassVar, TypeAlias
 
 import ovs.db.idl
 import ovs.jsonrpc
 import ovs.poller
-import ovs.stream
 from ovsdbapp.backend.ovs_idl import Backend
 from ovsdbapp.backend.ovs_idl import connection as ovsdbapp_connection
 from ovsdbapp.backend.ovs_idl.command import BaseCommand
 from ovsdbapp.backend.ovs_idl.transaction import Transaction
 
 from ovnloom.core.ovn import jsonrpc
+from ovnloom.core.ovn.jsonrpc import Tls
 
-BACKOFF = (1000, 2000)  # milliseconds between two attempts to connect
+Conditions: TypeAlias = Mapping[str, Sequence[object]]  # by table. A row must meet one of them; no entry: all rows
+
 # may work the next time; the last one: a read-only server
 _TEMPORARY_ERRORS = (
     "cluster error",
@@ -61,19 +61,46 @@ class Answer:
     index: int | None = None
 
 
-class Listener(Protocol):
-    """Receives what the server sends: called in the connection's thread, in the server's order."""
+@dataclass(frozen=True, slots=True)
+class Options:
+    """How to connect. Times are in seconds."""
 
-    def columns(self, schema: dict[str, Any]) -> dict[str, list[str]]: ...
-    def converted(self, schema: dict[str, Any]) -> None: ...
-    def loaded(self, updates: Any) -> None: ...
-    def updated(self, updates: Any) -> None: ...
-    def state(self, connected: bool, locked: bool) -> None: ...
-    def may_write(self) -> bool: ...
+    tls: Tls | None = None
+    lock: str | None = None
+    leader_only: bool = False
+    failover: bool = True  # leave a server that is cut off from its Raft cluster
+    probe: float = 10.0  # the interval of keepalive probes; 0: none
+    backoff: tuple[float, float] = (1.0, 2.0)  # the shortest and the longest pause between two attempts
+
+
+class Listener:
+    """Receives what the server sends, in the server's order. ``columns`` and ``may_write`` are called in the connection's thread."""
+
+    def columns(self, schema: dict[str, Any]) -> Mapping[str, Sequence[str]]:
+        """The columns to monitor, by table."""
+        return {}
+
+    def may_write(self) -> bool:
+        return True
+
+    def converted(self, schema: dict[str, Any]) -> None:
+        """The server has this schema, not the last one. ``loaded`` follows."""
+
+    def loaded(self, updates: Any) -> None:
+        """All rows, as an ``update2``."""
+
+    def updated(self, updates: Any) -> None:
+        """One ``update2``."""
+
+    def state(self, connected: bool, locked: bool) -> None:
+        """*connected*: everything that the server has was passed on."""
+
+    def failed(self, reason: str) -> None:
+        """A connection has ended, or repeated attempts have failed. The client keeps trying."""
 
 
 class Idl(ovs.db.idl.Idl):  # type: ignore[misc]  # ovs is untyped
-    """Connects, monitors and locks as its base class does, but passes updates to *listener* instead of building rows.
+    """Connects, monitors and locks as its base class does, but passes updates to *listener* through *post* instead of building rows.
 
     It overrides private methods of the base class (``_Idl__…``), which offers no other way to do that.
     """
@@ -81,29 +108,45 @@ class Idl(ovs.db.idl.Idl):  # type: ignore[misc]  # ovs is untyped
     _session: Any
     _db: Any
 
-    def __init__(self, remote: str, helper: Any, listener: Listener, *, lock: str | None, probe: float, leader_only: bool) -> None:
-        super().__init__(remote, helper, probe_interval=int(probe * 1000), leader_only=leader_only)
-        self._session = jsonrpc.Session.instead_of(self._session)
-        self._session.reconnect.set_backoff(*BACKOFF)
-        self._listener = listener
-        self._loading = False
+    def __init__(self, remote: str, database: str, listener: Listener, post: Callable[..., None], options: Options) -> None:
+        unknown = _monitored({"name": database, "version": "0.0.0", "tables": {}}, {})  # each connection asks for the schema
+        super().__init__(remote, unknown, probe_interval=int(options.probe * 1000), leader_only=options.leader_only)
+        self._session = jsonrpc.Session.instead_of(self._session, options.tls)
+        self._session.reconnect.set_backoff(*(int(seconds * 1000) for seconds in options.backoff))
+        self._listener, self._post, self._failover = listener, post, options.failover
+        self._conditions: Conditions = {}
+        self._loading = self._usable = True
         self._schema_request: tuple[Any, tuple[Any, ...]] = (None, ())
         self._reported = (False, False)
+        self._attempts = 0
         self._cluster = ""
         self.wants_lock = False
         self.requests = 0
-        self.lock_name = lock  # not by set_lock(), which would request it and wait in the queue
+        self.lock_name = options.lock  # not by set_lock(), which would request it and wait in the queue
 
     def run(self) -> bool:
+        was_connected = self._session.is_connected()
         changed = bool(super().run())
+        attempts = self._session.reconnect.n_attempted_connections
+        if was_connected and not self._session.is_connected():
+            self._post(self._listener.failed, "the connection has ended" if self._usable else "it has no contact with the other members")
+        elif attempts != self._attempts and attempts > 2 and not self._session.is_connected():
+            self._post(self._listener.failed, "no answer")  # the first attempt has only a second for its handshakes
+        self._attempts = attempts
         self._report_state()
         return changed
+
+    def select(self, conditions: Conditions) -> None:
+        """Monitors only the rows that meet *conditions*."""
+        self._conditions = conditions
+        for table in self.tables:
+            self.cond_change(table, list(conditions.get(table, [True])))
 
     def _report_state(self) -> None:
         now = (self.up_to_date, bool(self.has_lock))
         if now != self._reported:
             self._reported = now
-            self._listener.state(*now)
+            self._post(self._listener.state, *now)
 
     @property
     def up_to_date(self) -> bool:
@@ -139,7 +182,8 @@ class Idl(ovs.db.idl.Idl):  # type: ignore[misc]  # ovs is untyped
         for row in table.rows.values() if table else ():
             if row.name == self._db.name and row.cid and str(row.cid[0]) != self._cluster:
                 self._cluster, self._min_index = str(row.cid[0]), 0
-        return bool(super()._Idl__check_server_db())
+        self._usable = not self._failover or bool(super()._Idl__check_server_db())
+        return self._usable
 
     def _Idl__send_monitor_request(self, *version: Any) -> None:
         """Requests the schema first: the server may have been upgraded, or the database converted."""
@@ -157,10 +201,12 @@ class Idl(ovs.db.idl.Idl):  # type: ignore[misc]  # ovs is untyped
             self.force_reconnect()
             return True
         if msg.result.get("version") != self._db.version:
-            self._listener.converted(msg.result)
+            self._post(self._listener.converted, msg.result)
             self._db = _monitored(msg.result, self._listener.columns(msg.result)).get_idl_schema()
             self.tables = ovs.db.idl.IdlTable.schema_tables(self, self._db)
             self.last_id = _NO_TRANSACTION
+            self.select(self._conditions)
+            self.sync_conditions()
         super()._Idl__send_monitor_request(*version)
         return True
 
@@ -172,9 +218,9 @@ class Idl(ovs.db.idl.Idl):  # type: ignore[misc]  # ovs is untyped
             super()._Idl__parse_update(update, version, tables)
         elif self._loading:
             self._loading = False
-            self._listener.loaded(update)
+            self._post(self._listener.loaded, update)
         else:
-            self._listener.updated(update)
+            self._post(self._listener.updated, update)
 
     def _Idl__send_lock_request(self) -> None:
         if self.wants_lock and self._listener.may_write():
@@ -226,7 +272,7 @@ def _error_text(error: Any) -> str:
 class Apply(BaseCommand):  # type: ignore[misc]  # ovsdbapp is untyped
     """A command of prepared operations."""
 
-    def __init__(self, api: Any, operations: Iterable[dict[str, Any]]) -> None:
+    def __init__(self, api: Any, operations: Iterable[Mapping[str, Any]]) -> None:
         super().__init__(api)
         self.operations = operations
 
@@ -245,8 +291,10 @@ class ResultCallback:
 class Job:
     """A function that runs in the connection's thread, between transactions."""
 
-    def __init__(self, work: Callable[[], None], deliver: Callable[[Any], None]) -> None:
-        self.do_commit, self.results = work, ResultCallback(deliver)
+    results: ResultCallback
+
+    def __init__(self, work: Callable[[], None]) -> None:
+        self.do_commit = work
 
 
 class SingleTryTransaction(Transaction):  # type: ignore[misc]  # ovsdbapp is untyped
@@ -306,6 +354,11 @@ class Connection(ovsdbapp_connection.Connection):  # type: ignore[misc]  # ovsdb
         """Never blocks: the queue is empty, because the last job has been answered."""
         self.txns.put(job)
 
+    def close(self) -> None:
+        """As ``stop``, but does not wait for the thread."""
+        self.is_running = False
+        self.txns.alert_notify()
+
     def wait_for_news(self) -> None:
         """Blocks until the server sends something or ``stop`` is called."""
         poller = ovs.poller.Poller()
@@ -314,29 +367,8 @@ class Connection(ovsdbapp_connection.Connection):  # type: ignore[misc]  # ovsdb
         poller.block()
 
 
-def _monitored(schema: dict[str, Any], columns: dict[str, list[str]]) -> Any:
+def _monitored(schema: dict[str, Any], columns: Mapping[str, Sequence[str]]) -> Any:
     helper = ovs.db.idl.SchemaHelper(None, schema)
     for table, names in columns.items():
-        helper.register_columns(table, names)
+        helper.register_columns(table, list(names))
     return helper
-
-
-def make(
-    remote: str,
-    schema: dict[str, Any],
-    listener: Listener,
-    *,
-    lock: str | None,
-    probe: float,
-    leader_only: bool,
-) -> Api:
-    """An API whose connection is not yet started. It monitors the columns of *schema* that *listener* names."""
-    idl = Idl(remote, _monitored(schema, listener.columns(schema)), listener, lock=lock, probe=probe, leader_only=leader_only)
-    return Api(Connection(idl, f"ovsdb-{schema['name']}"))
-
-
-def use_tls(key: str, certificate: str, ca: str) -> None:
-    """Sets key and certificates for all connections of this process: ``ovs`` knows only one set of files."""
-    ovs.stream.Stream.ssl_set_private_key_file(key)
-    ovs.stream.Stream.ssl_set_certificate_file(certificate)
-    ovs.stream.Stream.ssl_set_ca_cert_file(ca)

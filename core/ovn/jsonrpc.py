@@ -7,10 +7,13 @@ from __future__ import annotations
 
 import errno
 import re
+import threading
+from dataclasses import dataclass
 from typing import Any
 
 import msgspec
 import ovs.jsonrpc
+import ovs.stream
 import structlog
 
 log = structlog.get_logger()
@@ -20,6 +23,16 @@ _SMALL = 1 << 16  # a message of that size is cheap to decode in vain
 _TRAILING = re.compile(r"trailing characters \(byte (\d+)\)")
 _POSITION = re.compile(r"\(byte (\d+)\)")
 _decode = msgspec.json.Decoder().decode
+_TLS_FILES = threading.Lock()  # ``ovs`` has one set of files for all connections of a process, and reads them when it opens one
+
+
+@dataclass(frozen=True, slots=True)
+class Tls:
+    """Paths of PEM files: our key and certificate, and the authority that signed the server's."""
+
+    key: str
+    certificate: str
+    ca: str
 
 
 class BadMessage(ValueError):
@@ -135,13 +148,23 @@ class Session(ovs.jsonrpc.Session):  # type: ignore[misc]  # ovs is untyped
     """A session of ``ovs`` that uses the ``Connection`` above."""
 
     rpc: Any
+    _tls: Tls | None = None
 
     @classmethod
-    def instead_of(cls, other: Any) -> Session:
+    def instead_of(cls, other: Any, tls: Tls | None) -> Session:
         """A session with the remotes and the timing of *other*, which must not have been run."""
         session = cls(other.reconnect, None, other.remotes)
+        session._tls = tls
         session.pick_remote()
         return session
+
+    def _Session__connect(self) -> None:
+        with _TLS_FILES:
+            if self._tls:
+                ovs.stream.Stream.ssl_set_private_key_file(self._tls.key)
+                ovs.stream.Stream.ssl_set_certificate_file(self._tls.certificate)
+                ovs.stream.Stream.ssl_set_ca_cert_file(self._tls.ca)
+            super()._Session__connect()
 
     def run(self) -> None:
         super().run()

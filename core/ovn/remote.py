@@ -6,7 +6,6 @@ import asyncio
 import ssl
 from collections.abc import AsyncGenerator, Mapping, Sequence
 from contextlib import aclosing
-from dataclasses import dataclass
 from typing import Any
 
 import msgspec
@@ -14,21 +13,12 @@ import structlog
 
 from ovnloom.core.base.tls_errors import CLOSED, explained
 from ovnloom.core.ovn.jsonrpc import READ, BadMessage, Frames
+from ovnloom.core.ovn.jsonrpc import Tls as Tls
 
 log = structlog.get_logger()
 
 TIMEOUT = 5.0  # seconds for one server to answer
 FIRST_PAUSE, LAST_PAUSE = 0.5, 4.0  # seconds between two rounds over all servers
-_PROBE_ID = "probe"
-
-
-@dataclass(frozen=True, slots=True)
-class Tls:
-    """Paths of PEM files: our key and certificate, and the authority that signed the server's."""
-
-    key: str
-    certificate: str
-    ca: str
 
 
 def endpoints(remote: str) -> list[str]:
@@ -51,8 +41,7 @@ async def fetch_schema(remote: str, database: str, tls: Tls | None) -> dict[str,
         reasons = []
         for endpoint in endpoints(remote):
             try:
-                async with asyncio.timeout(TIMEOUT):
-                    return await _schema(endpoint, database, tls)
+                return await served_schema(endpoint, database, tls)
             except (OSError, TimeoutError, BadMessage) as error:
                 reasons.append(f"{endpoint}: {str(error) or 'no answer'}")
         if reasons != logged:
@@ -94,8 +83,10 @@ async def control(socket: str, command: str, *arguments: str) -> str:
     return str(reply.get("result") or "").strip()
 
 
-async def _schema(endpoint: str, database: str, tls: Tls | None) -> dict[str, Any]:
-    schema: dict[str, Any] = await _ask(endpoint, "get_schema", [database], tls)
+async def served_schema(endpoint: str, database: str, tls: Tls | None) -> dict[str, Any]:
+    """The schema that one server has for *database*. Raises ``OSError`` or ``BadMessage``, which say why there is none."""
+    async with asyncio.timeout(TIMEOUT):
+        schema: dict[str, Any] = await _ask(endpoint, "get_schema", [database], tls)
     return schema
 
 
@@ -128,35 +119,22 @@ def send(writer: asyncio.StreamWriter, **message: Any) -> None:
     writer.write(msgspec.json.encode(message))
 
 
-async def messages(
-    reader: asyncio.StreamReader, writer: asyncio.StreamWriter, *, probe_after: float | None = None
-) -> AsyncGenerator[dict[str, Any], None]:
-    """The JSON-RPC messages of a connection, except echoes (RFC 7047, 4.1.11), which it handles itself.
+async def messages(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> AsyncGenerator[dict[str, Any], None]:
+    """The JSON-RPC messages of a connection, except echo requests (RFC 7047, 4.1.11), which it answers.
 
-    After *probe_after* seconds of silence it sends an echo request, and waits as long again for a sign of life. It ends only by raising
-    ``ConnectionResetError``, another ``OSError``, or ``BadMessage``.
+    It ends only by raising ``ConnectionResetError``, another ``OSError``, or ``BadMessage``.
     """
-    frames, probing = Frames(), False
+    frames = Frames()
     while True:
         while (message := frames.next()) is not None:
             if not isinstance(message, dict):
                 raise BadMessage("something that is not JSON-RPC")
             if message.get("method") == "echo":
                 send(writer, id=message.get("id"), result=message.get("params"), error=None)
-            elif message.get("id") != _PROBE_ID:
+            else:
                 yield message
-        try:
-            async with asyncio.timeout(probe_after):
-                received = await reader.read(READ)
-        except TimeoutError:
-            if probing or probe_after is None:
-                raise
-            probing = True
-            send(writer, method="echo", id=_PROBE_ID, params=[])
-            continue
-        if not received:
+        if not (received := await reader.read(READ)):
             raise ConnectionResetError("the server closed the connection")
-        probing = False
         frames.feed(received)
 
 

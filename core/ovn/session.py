@@ -1,8 +1,7 @@
 """A session with an OVSDB server: a replica that is kept current, and transactions.
 
-Both use one connection, on which the server sends the update of a commit before the answer to it. So when ``transact`` returns, the
-replica contains what was committed. After a lost connection everything is loaded again, listeners are called for what differs, and so is
-``on_reload``.
+When ``transact`` returns, the replica contains what was committed. After a lost connection everything is loaded again, listeners are called
+for what differs, and so is ``on_reload``.
 
 With a lock (ovsdb-server(7), 4.1.8-4.1.10) only one session can write, because each transaction asserts the lock. The Lease in Kubernetes
 decides who leads, so a new leader steals the lock from the former one.
@@ -17,6 +16,7 @@ from typing import Any, TypeAlias
 import structlog
 
 from ovnloom.core.ovn import committer, connection
+from ovnloom.core.ovn.client import Client
 from ovnloom.core.ovn.columns import Schema, TableSchema
 from ovnloom.core.ovn.connection import Answer, Status
 from ovnloom.core.ovn.ops import Unit
@@ -33,7 +33,7 @@ EXPLAIN_AFTER = 3.0  # seconds without a connection; a change of the leader take
 Callback: TypeAlias = Callable[[], None]
 
 
-class Session:
+class Session(connection.Listener):
     """*remote* as OVN writes it (``ssl:HOST:PORT``). *tables*: names of those to replicate; ``None``: all in ``TABLES``.
 
     With *lock*, nothing is written before ``take_lock``. After a reconnection the lock is taken again if it was held and *may_write*
@@ -57,13 +57,10 @@ class Session:
         self._database, self._remote, self._lock, self._tls = database, remote, lock, tls
         self._wanted = TABLES.keys() if tables is None else set(tables)
         self._loop = loop or asyncio.get_running_loop()
-        self._may_write, self._leader_only, self._probe = may_write, leader_only, probe
-        self._api: connection.Api | None = None
+        self._may_write, self._options = may_write, connection.Options(tls, lock, leader_only, probe=probe)
+        self._client: Client | None = None
         self._replica: Replica | None = None
         self._loaded, self._has_lock = asyncio.Event(), asyncio.Event()
-        self._one_at_a_time = asyncio.Lock()
-        self._answer: asyncio.Future[Any] | None = None
-        self._tasks: set[asyncio.Task[Any]] = set()
         self._explaining: asyncio.Task[None] | None = None
         self._loaded_before = self._stopped = self._out_of_sync = False
         self._change_listeners: list[Listener] = []
@@ -95,7 +92,7 @@ class Session:
     @property
     def requests(self) -> int:
         """How many ``transact`` requests were sent."""
-        return self._api.ovsdb_connection.idl.requests if self._api else 0
+        return self._client.requests if self._client else 0
 
     def on_change(self, callback: Listener) -> None:
         """As ``Replica.listen``; what is there when the session starts is no change."""
@@ -113,20 +110,9 @@ class Session:
 
     async def start(self) -> None:
         """Returns when the replica is loaded. Waits for a server as long as necessary."""
-        json = await fetch_schema(self._remote, self._database, self._tls)
-        schema = Schema(json)
+        schema = Schema(await fetch_schema(self._remote, self._database, self._tls))
         self._replica = Replica(schema, self._tables(schema))
-        if self._tls:
-            connection.use_tls(self._tls.key, self._tls.certificate, self._tls.ca)
-        self._api = connection.make(
-            self._remote,
-            json,
-            _ThreadListener(self),
-            lock=self._lock,
-            probe=self._probe,
-            leader_only=self._leader_only,
-        )
-        self._api.ovsdb_connection.start()
+        self._client = Client(self._remote, self._database, self, self._options)
         await self._loaded.wait()
         for callback in self._change_listeners:
             self._replica.listen(callback)
@@ -136,13 +122,12 @@ class Session:
 
     async def stop(self) -> None:
         """Ends the connection. A transaction that waits for its answer gets ``AGAIN``."""
-        if self._stopped or self._api is None:
+        if self._stopped or self._client is None:
             return
         self._stopped = True
         self._stop_explaining()
-        await asyncio.to_thread(self._api.ovsdb_connection.stop)
+        await self._client.stop()
         self._loaded.set()
-        self._deliver(Answer(Status.AGAIN))
 
     async def wait_until_usable(self) -> None:
         """Returns when transactions can be sent: the replica is up to date and this session has the lock, if there is one."""
@@ -169,10 +154,7 @@ class Session:
         """
         if not operations:
             return Answer(Status.DONE)
-        api = self._started()
-        transaction = api.create_transaction()
-        transaction.add(connection.Apply(api, operations))
-        answer: Answer = await self._submit(transaction)
+        answer = await asyncio.shield(self._started().transact(operations))
         if answer.status is Status.AGAIN:
             await self._loaded.wait()
         return answer
@@ -182,53 +164,31 @@ class Session:
         return await committer.commit(self, units)
 
     async def _do(self, work: Callable[[connection.Idl], None]) -> None:
-        idl = self._started().ovsdb_connection.idl
-        await self._submit(connection.Job(lambda: work(idl), self._post_answer))
+        await asyncio.shield(self._started().call(work))
 
-    async def _submit(self, job: connection.SingleTryTransaction | connection.Job) -> Any:
-        """Runs *job* after earlier ones. It runs until it is answered, even if the caller is cancelled."""
-        task = self._loop.create_task(self._run_in_turn(job))
-        self._tasks.add(task)
-        task.add_done_callback(self._tasks.discard)
-        return await asyncio.shield(task)
-
-    async def _run_in_turn(self, job: connection.SingleTryTransaction | connection.Job) -> Any:
-        async with self._one_at_a_time:
-            if self._stopped:
-                return Answer(Status.AGAIN)
-            self._answer = self._loop.create_future()
-            job.results = connection.ResultCallback(self._post_answer)
-            self._started().ovsdb_connection.submit(job)
-            return await self._answer
-
-    def _started(self) -> connection.Api:
-        if self._api is None:
+    def _started(self) -> Client:
+        if self._client is None:
             raise RuntimeError("the session is not started")
-        return self._api
+        return self._client
 
-    def _post_answer(self, answer: Any) -> None:
-        self._loop.call_soon_threadsafe(self._deliver, answer)
+    # called by the client
 
-    def _deliver(self, answer: Any) -> None:
-        if self._answer is None or self._answer.done():
-            return
-        if isinstance(raised := getattr(answer, "ex", None), BaseException):
-            self._answer.set_exception(raised)
-        else:
-            self._answer.set_result(answer)
+    def columns(self, schema: dict[str, Any]) -> dict[str, list[str]]:
+        return {name: list(table.columns) for name, table in self._tables(Schema(schema)).items()}
 
-    # called by the connection, in the event loop
+    def may_write(self) -> bool:
+        return self._may_write()
 
-    def _convert(self, json: dict[str, Any]) -> None:
-        schema = Schema(json)
-        log.info("ovsdb.converted", database=self._database, before=self.schema.version, now=schema.version)
-        self.replica.convert(schema, self._tables(schema))
+    def converted(self, schema: dict[str, Any]) -> None:
+        if (now := Schema(schema)).version != self.schema.version:
+            log.info("ovsdb.converted", database=self._database, before=self.schema.version, now=now.version)
+            self.replica.convert(now, self._tables(now))
 
-    def _load(self, updates: Any) -> None:
+    def loaded(self, updates: Any) -> None:
         self._out_of_sync = False
         self.replica.load(updates)
 
-    def _update(self, updates: Any) -> None:
+    def updated(self, updates: Any) -> None:
         if self._out_of_sync:
             return
         try:
@@ -237,11 +197,9 @@ class Session:
             log.error("replica.out_of_sync", reason=str(reason))
             self._out_of_sync = True
             self._loaded.clear()
-            task = self._loop.create_task(self._do(connection.Idl.reload))
-            self._tasks.add(task)
-            task.add_done_callback(self._tasks.discard)
+            self._started().call(connection.Idl.reload)
 
-    def _state(self, connected: bool, locked: bool) -> None:
+    def state(self, connected: bool, locked: bool) -> None:
         if connected and not self._loaded.is_set() and not self._out_of_sync:
             self._loaded.set()
             self._stop_explaining()
@@ -269,30 +227,6 @@ class Session:
         if self._explaining:
             self._explaining.cancel()
             self._explaining = None
-
-
-class _ThreadListener:
-    """Called in the connection's thread; calls the session in the event loop, in the same order."""
-
-    def __init__(self, session: Session) -> None:
-        self._session = session
-        self._post = session._loop.call_soon_threadsafe
-        self.may_write = session._may_write
-
-    def columns(self, schema: dict[str, Any]) -> dict[str, list[str]]:
-        return {name: list(table.columns) for name, table in self._session._tables(Schema(schema)).items()}
-
-    def converted(self, schema: dict[str, Any]) -> None:
-        self._post(self._session._convert, schema)
-
-    def loaded(self, updates: Any) -> None:
-        self._post(self._session._load, updates)
-
-    def updated(self, updates: Any) -> None:
-        self._post(self._session._update, updates)
-
-    def state(self, connected: bool, locked: bool) -> None:
-        self._post(self._session._state, connected, locked)
 
 
 def _replicated(table: TableSchema) -> TableSchema:

@@ -1,22 +1,67 @@
-"""Follows a few small tables of any OVSDB database (ovsdb-server(7), "Monitor_cond"), for programs that need no session."""
+"""Follows a few small tables of any OVSDB database, with plain values instead of a replica."""
 
 from __future__ import annotations
 
 import asyncio
-import ssl
-from collections.abc import AsyncIterator, Callable, Mapping, Sequence
+from collections.abc import AsyncGenerator, AsyncIterator, Callable, Mapping, Sequence
+from contextlib import aclosing, closing
+from functools import partial
 from typing import Any
 
-from ovnloom.core.base.tls_errors import CLOSED, explained
-from ovnloom.core.ovn.columns import Column, Schema, TableSchema
+from ovnloom.core.ovn.client import Client
+from ovnloom.core.ovn.columns import BadValue, Column, Schema
+from ovnloom.core.ovn.connection import Conditions, Idl, Listener, Options
 from ovnloom.core.ovn.jsonrpc import BadMessage
-from ovnloom.core.ovn.remote import TIMEOUT, Tls, connect, endpoints, messages, send
+from ovnloom.core.ovn.remote import Tls, endpoints, served_schema
 
-SERVER_DATABASE = "_Server"
+__all__ = ["Conditions", "Mirror", "Tables", "monitor"]
+
 PROBE_AFTER = 10.0  # seconds of silence
 
 Tables = dict[str, dict[str, dict[str, Any]]]  # rows by table and UUID
-Conditions = Mapping[str, Sequence[object]]  # by table. A row is followed if it meets one of them; all rows if the table has none
+
+
+class Mirror(Listener):
+    """Keeps those of *columns* that the server has in ``tables``. Values are as ``rows`` returns them; a row is replaced, never changed.
+
+    *changed* is called with the table and UUID of the rows that came, went or changed, and without any when the connection is lost.
+    """
+
+    def __init__(self, columns: Mapping[str, Sequence[str]], changed: Callable[[Sequence[tuple[str, str]]], None]) -> None:
+        self.tables: Tables = {table: {} for table in columns}
+        self.connected = False
+        self._columns, self._changed = columns, changed
+        self._types: dict[str, list[Column]] = {}
+        self._dirty: dict[tuple[str, str], None] = {}
+
+    def columns(self, schema: dict[str, Any]) -> dict[str, list[str]]:
+        served = {table: definition["columns"] for table, definition in schema["tables"].items()}
+        return {table: [name for name in names if name in served[table]] for table, names in self._columns.items() if table in served}
+
+    def converted(self, schema: dict[str, Any]) -> None:
+        tables = Schema(schema).tables
+        self._types = {table: [tables[table].column(name) for name in names] for table, names in self.columns(schema).items()}
+
+    def loaded(self, updates: Any) -> None:
+        self._dirty |= {(table, uuid): None for table, rows in self.tables.items() for uuid in rows}
+        self.tables = {table: {} for table in self.tables}
+        self.updated(updates)
+
+    def updated(self, updates: Any) -> None:
+        """An ``update2`` leaves out defaults, and has only the differences of sets and maps."""
+        for table, changes in updates.items():
+            rows, types = self.tables[table], self._types[table]
+            for uuid, change in changes.items():
+                [(event, values)] = change.items()
+                old, self._dirty[table, uuid] = rows.pop(uuid, {}), None
+                if event != "delete":
+                    rows[uuid] = {column.name: _value(column, old.get(column.name), values.get(column.name)) for column in types}
+        if self.connected and self._dirty:
+            self.state(True, False)
+
+    def state(self, connected: bool, locked: bool) -> None:
+        self.connected, dirty, self._dirty = connected, list(self._dirty), {}
+        self._changed(dirty)
 
 
 async def monitor(
@@ -37,65 +82,43 @@ async def monitor(
     """
     reasons = []
     for endpoint in endpoints(remote):
+        options = Options(tls, failover=failover, probe=PROBE_AFTER if failover else 0)
         try:
-            async with asyncio.timeout(TIMEOUT):
-                reader, writer = await connect(endpoint, tls)
-            try:
-                replies = messages(reader, writer, probe_after=PROBE_AFTER if failover else None)
-                async for tables in _follow(replies, writer, database, columns, where or (lambda _: {}), failover):
+            schema = Schema(await served_schema(endpoint, database, tls))  # unlike the client, this says why a server is not reached
+            for table, names in columns.items():
+                for name in names:
+                    schema.table(table).column(name)
+            async with aclosing(_Follower(columns).follow(endpoint, database, options, where or (lambda _: {}))) as updates:
+                async for tables in updates:
                     yield tables
-            finally:
-                writer.transport.abort()
-        except ssl.SSLError as error:
-            reasons.append(f"{endpoint}: {explained(error)}")
-        except (BrokenPipeError, ConnectionResetError):
-            reasons.append(f"{endpoint}: {CLOSED if endpoint.startswith('ssl:') else 'the server closed the connection'}")
-        except (OSError, BadMessage) as error:
+        except (OSError, BadMessage, BadValue) as error:
             reasons.append(f"{endpoint}: {str(error) or 'no answer'}")
     raise ConnectionError("; ".join(reasons))
 
 
-async def _follow(
-    replies: AsyncIterator[dict[str, Any]],
-    writer: asyncio.StreamWriter,
-    database: str,
-    columns: Mapping[str, Sequence[str]],
-    where: Callable[[Tables], Conditions],
-    failover: bool,
-) -> AsyncIterator[Tables]:
-    send(writer, method="get_schema", id=0, params=[database])
-    if not (served := (await anext(replies)).get("result")):
-        raise ConnectionError(f"it does not serve {database}")
-    tables: Tables = {name: {} for name in columns}
-    schema, conditions = Schema(served), where(tables)
-    if failover:
-        this_database = {"Database": [{"columns": ["connected"], "where": [["name", "==", database]]}]}
-        send(writer, method="monitor_cond", id="raft", params=[SERVER_DATABASE, "raft", this_database])
-    requests = {table: [{"columns": names, "where": conditions.get(table, [True])}] for table, names in columns.items()}
-    send(writer, method="monitor_cond", id="rows", params=[database, "rows", requests])
-    async for message in replies:
-        if message.get("error") is not None:
-            raise ConnectionError(f"it does not serve {database}: {message['error']}")
-        source, update = message["params"] if message.get("method") == "update2" else (message.get("id"), message.get("result") or {})
-        if source == "rows":
-            tables = tables | {name: _updated(tables[name], schema.table(name), columns[name], update[name]) for name in update}
-            if (wanted := where(tables)) != conditions:
-                conditions, changes = wanted, {table: [{"where": clauses}] for table, clauses in wanted.items()}
-                send(writer, method="monitor_cond_change", id=0, params=["rows", "rows", changes])
-            yield tables
-        elif any(not (row and row.get("connected")) for change in update.get("Database", {}).values() for row in change.values()):
-            raise ConnectionError("it has no contact with the other members")
+class _Follower(Mirror):
+    """Follows one server until its connection fails. A reader that is slower than the server gets the latest rows only."""
 
+    def __init__(self, columns: Mapping[str, Sequence[str]]) -> None:
+        self._news, self._failure = asyncio.Event(), ""
+        super().__init__(columns, lambda _: self._news.set())
 
-def _updated(before: Mapping[str, Any], table: TableSchema, names: Sequence[str], changes: Mapping[str, Any]) -> dict[str, Any]:
-    """*changes* is a table of an ``update2``, which leaves out defaults and has only the differences of sets and maps."""
-    after = dict(before)
-    for uuid, change in changes.items():
-        [(event, values)] = change.items()
-        old = after.pop(uuid, {})
-        if event != "delete":
-            after[uuid] = {name: _value(table.column(name), old.get(name), values.get(name)) for name in names}
-    return after
+    def failed(self, reason: str) -> None:
+        self._failure = self._failure or reason
+        self._news.set()
+
+    async def follow(
+        self, endpoint: str, database: str, options: Options, where: Callable[[Tables], Conditions]
+    ) -> AsyncGenerator[Tables, None]:
+        conditions = where(self.tables)
+        with closing(Client(endpoint, database, self, options, conditions)) as client:
+            while await self._news.wait() and self.connected and not self._failure:
+                self._news.clear()
+                tables = {table: dict(rows) for table, rows in self.tables.items()}
+                if (wanted := where(tables)) != conditions:
+                    client.call(partial(Idl.select, conditions=(conditions := wanted)))
+                yield tables
+        raise ConnectionError(self._failure or f"it has stopped serving {database}")
 
 
 def _value(column: Column, old: Any, change: Any) -> Any:

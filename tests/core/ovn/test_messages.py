@@ -54,10 +54,3 @@ async def test_an_echo_request_is_answered_and_not_passed_on(streams: list[Strea
     send(server, id=0, result={})
     assert await anext(messages(*client)) == {"id": 0, "result": {}}
     assert json.loads(await requests.read(1000)) == {"id": "echo", "result": [1], "error": None}
-
-
-async def test_a_silent_server_is_probed_once(streams: list[Stream]) -> None:
-    client, (requests, _) = streams
-    with pytest.raises(TimeoutError):
-        await anext(messages(*client, probe_after=0.01))
-    assert json.loads(await requests.read(1000))["method"] == "echo"

@@ -34,14 +34,14 @@ class Watcher:
 
     def __init__(self, session: Session, group: str) -> None:
         self.seen: list[frozenset[tuple[str, str, str]]] = []
-        update = session._update
+        update = session.updated
 
         def noted(updates: Any) -> None:
             update(updates)
             self.seen.append(self.now())
 
         self._session, self._group = session, group
-        session._update = noted  # type: ignore[method-assign]  # an observer in between
+        session.updated = noted  # type: ignore[method-assign]  # an observer in between
 
     def now(self) -> frozenset[tuple[str, str, str]]:
         """Direction, match and action of the lists that the group holds, with members of the sets that they name."""

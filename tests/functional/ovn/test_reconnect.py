@@ -116,7 +116,7 @@ async def test_a_replica_that_does_not_fit_is_loaded_again(session: Session) -> 
     resynced = _resync(session)
     before = content(session)
     session.replica.apply({"Logical_Switch_Port": {port_uuid("p"): {"delete": None}}})  # the server knows nothing of it
-    session._update({"Logical_Switch_Port": {port_uuid("p"): {"modify": {"type": "router"}}}})
+    session.updated({"Logical_Switch_Port": {port_uuid("p"): {"modify": {"type": "router"}}}})
     assert not session.connected
     async with asyncio.timeout(60):
         await resynced.wait()
