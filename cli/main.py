@@ -462,7 +462,7 @@ def rebuild(
 
 @app.command()
 def crds() -> None:
-    """Prints the CRDs of all installed plugins, for ``kubectl apply -f -``."""
+    """Prints the CRDs of all installed plugins, for `kubectl apply -f -`."""
     for text in installed_crds():
         print(text.rstrip(), "---", sep="\n")
 

@@ -174,6 +174,9 @@
 {{- if not (has $type (list "geneve" "vxlan")) -}}
 {{- include "ovnloom.wrong" (list .found "/networking/TUNNEL_TYPE" (printf "there are no tunnels of the type '%s' here: choose geneve or vxlan" $type)) -}}
 {{- end -}}
+{{- if and (eq .root.Values.networking.DATAPATH_TYPE "netdev") (not .root.Values.networking.IFACE) -}}
+{{- include "ovnloom.wrong" (list .found "/networking/IFACE" "with DATAPATH_TYPE netdev the switch takes over the NIC of the tunnels: name one that has an address but not the default route") -}}
+{{- end -}}
 {{- end }}
 
 {{- define "ovnloom.checkMtu" -}}

@@ -53,7 +53,7 @@ template`, Argo CD), or when it is still to join. */}}
 {{- fail (printf "at '/MASTER_NODES': no node has the address %s; there are %s" (join ", " $missing) (join ", " (slice $there 0 (min 20 (len $there) | int)))) -}}
 {{- end -}}
 {{- if not $masters -}}
-{{- fail (printf "no node carries the label %s: label 1 or 3 nodes with it (kubectl label node NAME %s), or give their addresses in MASTER_NODES" .Values.MASTER_NODES_LABEL .Values.MASTER_NODES_LABEL) -}}
+{{- fail (printf "no node carries the label %s: label 1, 3 or 5 nodes with it (kubectl label node NAME %s), or give their addresses in MASTER_NODES" .Values.MASTER_NODES_LABEL .Values.MASTER_NODES_LABEL) -}}
 {{- end -}}
 {{- if eq (mod (len $masters) 2) 0 -}}
 {{- $addresses := list }}{{ range $masters }}{{ $addresses = append $addresses .address }}{{ end -}}
