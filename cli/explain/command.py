@@ -77,6 +77,6 @@ def with_older_keys(document: Any) -> Any:
 
 def table(rows: Sequence[tuple[str, ...]]) -> Iterator[str]:
     """*rows* in columns."""
-    widths = [max(len(row[column]) for row in rows) for column in range(len(rows[0]))]
+    widths = [max(len(row[column]) for row in rows) for column in range(len(rows[0]))] if rows else []
     for row in rows:
         yield "  " + "  ".join(cell.ljust(width) for cell, width in zip(row, widths, strict=True)).rstrip()

@@ -103,7 +103,7 @@ def orphans(store: Store, replica: Replica, owner_tags: Iterable[str]) -> Iterat
     """Rows with one of *owner_tags* that nobody contributes."""
     wanted = set(owner_tags)
     for table, uuid, owner_tag in replica.owned():
-        if owner_tag in wanted and (key := replica.key_of(table, uuid)) and not _is_desired(store, key):
+        if owner_tag in wanted and (key := replica.key_of(table, uuid)) and not is_desired(store, key):
             yield OrphanedRow(key, uuid, owner_tag)
 
 
@@ -111,11 +111,12 @@ def untagged_orphans(store: Store, replica: Replica) -> Iterator[OrphanedRow]:
     """As ``orphans``, for rows without an owner tag: their table has no ``external_ids``, or somebody removed the tag."""
     for table in replica.tables:
         for uuid, row in replica.table(table).items():
-            if not row.has_owner_tag and (key := row.key) and not _is_desired(store, key) and replica.is_ours(row):
+            if not row.has_owner_tag and (key := row.key) and not is_desired(store, key) and replica.is_ours(row):
                 yield OrphanedRow(key, uuid)
 
 
-def _is_desired(store: Store, row: RowKey) -> bool:
+def is_desired(store: Store, row: RowKey) -> bool:
+    """Whether a plugin owns *row*. It is not if plugins only add elements to it."""
     return (desired := store.rows.get(row)) is not None and desired.contributor is not None
 
 
@@ -381,8 +382,10 @@ class _Comparison:
         return Ref(uuid) if uuid else None
 
     def _is_ours(self, table: str, uuid: str) -> bool:
-        row = self._replica.get(table, uuid)
-        return row is not None and self._replica.is_ours(row)
+        """Or about to be: a row of Kube-OVN may be adopted in this very batch."""
+        if (row := self._replica.get(table, uuid)) is None:
+            return False
+        return self._replica.is_ours(row) or (row.is_inherited and row.key is not None and is_desired(self._store, row.key))
 
     def _under_former_name(self, key: RowKey) -> str | None:
         """The row that we made for *key*, if it was renamed by hand. Its UUID tells."""

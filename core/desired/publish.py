@@ -17,7 +17,7 @@ from ovnloom.core.desired import pairs
 from ovnloom.core.desired.store import Changes, PublishedField, Store
 from ovnloom.core.desired.values import Finalizer, ManagedObject
 from ovnloom.core.kube.kinds import IPS, PODS, Ip
-from ovnloom.core.kube.names import CONFIGURED_BY, CONTROLLER, OWNER_UID, RESERVED_LABEL
+from ovnloom.core.kube.names import CONFIGURED_BY, CONTROLLER, CONTROLLER_FINALIZERS, OWNER_UID, RESERVED_LABEL
 from ovnloom.core.kube.resource import Key, Kind, Object, OwnerReference, Status
 
 if TYPE_CHECKING:
@@ -76,11 +76,24 @@ class Publisher:
         self._with_status = {name for name, kind in kinds.items() if _has_published_status(kind.struct)}
         self.statuses_due: dict[Key, None] = {}  # objects whose status is to be compared
         self._held_back: dict[Key, None] | None = None
+        self._created_early: set[Key] = set()
 
     @property
     def can_write(self) -> bool:
         """Whether ``take_writes`` would return something now."""
         return bool(self._ready) and len(self._in_flight) < MAX_UNANSWERED_WRITES
+
+    @property
+    def has_writes_in_flight(self) -> bool:
+        return bool(self._in_flight)
+
+    def create_early(self) -> bool:
+        """Creates missing objects before the rows of their contributors are committed, except IP objects. Returns whether there are any."""
+        managed = self._store.managed_objects.keys() - self._created_early
+        missing = [key for key in sorted(managed) if key.resource != IPS.resource and self._object(key) is None]
+        self._created_early.update(missing)
+        self._ready.update({Comparison("object", key): None for key in missing})
+        return bool(self._ready)
 
     def changed(self, key: Key, changes: Changes) -> None:
         """What plugins contribute because of *key* changed."""
@@ -100,7 +113,7 @@ class Publisher:
             return
         self._ready.update(self._awaiting_commit.pop(key, {}))
         obj = self._object(key)
-        if obj and obj.metadata.deletion_timestamp and not {FINALIZER.key, OLDER_FINALIZER}.isdisjoint(obj.metadata.finalizers):
+        if obj and obj.metadata.deletion_timestamp and not CONTROLLER_FINALIZERS.isdisjoint(obj.metadata.finalizers):
             # also a finalizer that an earlier process wrote and no plugin contributes now
             if FINALIZER not in self._store.fields_of(key):
                 self._withdrawn[key].add(FINALIZER)
@@ -172,6 +185,9 @@ class Publisher:
             ip = ips.by_key(key)
             if isinstance(ip, Ip) and ip.made_by_controller and ip.metadata.annotations.get(OWNER_UID) not in incomplete:
                 self._ready[Comparison("object", key)] = None
+            if isinstance(ip, Ip) and ip.has_inherited_finalizer:
+                self._withdrawn[key].add(FINALIZER)
+                self._ready[Comparison("fields", key)] = None
 
     def has_write_in_flight(self, key: Key) -> bool:
         """Whether a write of *key* has no answer yet."""
@@ -300,6 +316,8 @@ def difference(kind: Kind[Object], managed_object: ManagedObject, existing: Obje
         missing = {name: value for name, value in ours.items() if have.get(name) != value}
         if missing:
             body.setdefault("metadata", {})[part] = missing
+    if isinstance(existing, Ip) and existing.has_inherited_finalizer:
+        body.setdefault("metadata", {})["finalizers"] = [name for name in existing.metadata.finalizers if name not in CONTROLLER_FINALIZERS]
     owners = wanted.metadata.owner_references
     if not {o.uid for o in owners} <= {o.uid for o in existing.metadata.owner_references}:
         names = {(o.kind, o.name) for o in owners}  # an owner that was created again replaces the former one

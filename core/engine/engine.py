@@ -15,6 +15,7 @@ from ovnloom.core.desired.publish import Publisher, Write
 from ovnloom.core.desired.store import Changes, Store
 from ovnloom.core.engine.batch import Batch
 from ovnloom.core.engine.failures import owner_tag
+from ovnloom.core.engine.inherited import InheritedRows
 from ovnloom.core.engine.pending_rows import PendingRows
 from ovnloom.core.engine.render import Rendering
 from ovnloom.core.engine.restart import Restart
@@ -55,12 +56,15 @@ class Engine:
         self._statuses = Statuses(self.store, self.publisher, self.rendering, self.pending_rows)
         self.restart = Restart(self.store, plugins, caches, self.publisher, self.rendering, self.pending_rows, self._owner_tag)
         self.orphan_cleanup = self.restart.orphan_cleanup
+        self.inherited = InheritedRows(self.store, self.orphan_cleanup)
+        self._deferred: list[Key] | None = None  # while a takeover renders everything: the objects so far
 
     # called when something changed
 
     def mark_all(self) -> None:
         """Marks everything for rendering: at the start, and when the northbound database was loaded again."""
         self.restart.begin()
+        self.inherited.begin_full_pass()
         self.rendering.mark_all()
         self.pending_rows.mark_all()
         self.publisher.hold_pods()
@@ -127,7 +131,11 @@ class Engine:
     @property
     def busy(self) -> bool:
         """Whether a step would do anything."""
-        return bool(self.pending_rows.to_compare) or bool(self.rendering.queue) or self.rendering.in_full_pass or self.publisher.can_write
+        if self.rendering.queue or self.publisher.can_write:
+            return True
+        if self._deferred is not None:
+            return self.rendering.has_work or not self.publisher.has_writes_in_flight
+        return bool(self.pending_rows.to_compare) or self.rendering.in_full_pass or self.inherited.due
 
     # one step
 
@@ -136,22 +144,43 @@ class Engine:
         batch = Batch(now=now)
         self.store.begin_step()
         self.rendering.render_batch(limit, batch, replica)
+        if self.rendering.in_full_pass and self.inherited.exist(replica) and self._defer(batch):
+            return batch
         orphans = self.restart.after_rendering(replica, batch)
         for row in orphans:
             if row.table == ROUTER_PORT_TABLE:
                 self.rendering.addresses.router_port_gone(row)
         self.pending_rows.compare(replica, batch, self.restart.retained_elements, orphans)
         self.address_claims.release_ports_without_object(self._deleted_ports(batch))
+        if self.inherited.exist(replica):
+            unapplied = self.rendering.incomplete.keys() | self.pending_rows.refused.keys()
+            for gone in self.inherited.replace(replica, batch, unapplied):
+                if gone.table == ROUTER_PORT_TABLE and gone.key:
+                    self.rendering.addresses.router_port_gone(gone.key)
+                elif gone.table == PORT_TABLE and gone.key:
+                    self.address_claims.release_ports_without_object([gone.key.key])
         return batch
+
+    def _defer(self, batch: Batch) -> bool:
+        """Whether a takeover needs more steps before its one transaction. Objects that plugins create may have rows too, so they are
+        created first.
+        """
+        rendered, batch.rendered = [*(self._deferred or ()), *batch.rendered], []
+        if self.rendering.has_work or self.publisher.create_early() or self.publisher.has_writes_in_flight:
+            self._deferred = rendered
+        else:
+            self._deferred, batch.rendered = None, rendered
+        return self._deferred is not None
 
     def done(self, batch: Batch, results: Sequence[UnitResult]) -> tuple[list[Write], list[Failure]]:
         """Takes the results of *batch*. Returns what may be published now, and what failed."""
+        results = self.inherited.done(batch, results)
         failures = self.pending_rows.done(batch, results, members_complete=self.restart.members_complete)
         return self.publisher.take_writes(), failures
 
     def statuses(self, timestamp: str, now: float = 0.0) -> tuple[list[Write], list[Failure]]:
         """Status that differs from what the API server holds, and what failed. *timestamp* as in RFC 3339, *now* as of ``step``."""
-        return self._statuses.to_write(timestamp, now), self.rendering.report.take()
+        return [] if self._deferred is not None else self._statuses.to_write(timestamp, now), self.rendering.report.take()
 
     def _deleted_ports(self, batch: Batch) -> Iterator[str]:
         """The ports that *batch* deletes. The row of one may have outlived its pod, if the connection broke when it was to be deleted."""

@@ -80,6 +80,9 @@ class IncompleteObjects:
         """Those of rows that may be wanted."""
         return {owner_tag(contributor, uid) for uid, contributors in self._waiting.values() for contributor in contributors}
 
+    def keys(self) -> set[Key]:
+        return set(self._waiting)
+
     def uids(self) -> set[str]:
         return {uid for uid, _ in self._waiting.values()}
 

@@ -18,9 +18,8 @@ from ovnloom.core.engine.tombstones import RESOURCE as TOMBSTONES
 from ovnloom.core.kube.cluster import CLUSTER_KEY
 from ovnloom.core.kube.failure import Failure
 from ovnloom.core.kube.kinds import IPS
-from ovnloom.core.kube.names import OWNER_UID, VENDOR
+from ovnloom.core.kube.names import OWNER_UID
 from ovnloom.core.kube.resource import Object
-from ovnloom.core.ovn.schema import OWNER_TAG
 from ovnloom.core.selectors.selector_sets import SELECTOR_SETS_PLUGIN
 
 if TYPE_CHECKING:
@@ -83,17 +82,20 @@ class OrphanCleanup:
         if not incomplete and not not_installed:
             orphaned_rows += untagged_orphans(self._store, replica)
         failures = self._not_installed(replica, not_installed)
-        self._log_not_adopted(replica)
         lasting = [orphan for orphan in orphaned_rows if orphan.owner_tag.partition("/")[2] != TOMBSTONES]
         unexplained = self._unexplained(lasting, known_withdrawn, replica)
         total = sum(1 for _ in replica.owned())
         if len(unexplained) > max(MAX_UNEXPLAINED, MAX_SHARE * total):
-            self.awaiting_approval = {orphan.row: orphan.uuid for orphan in unexplained}
-            if self.digest != self._approved:
-                failures.append(self._ask_approval(unexplained, total))
-                return [orphan.row for orphan in orphaned_rows if orphan.row not in self.awaiting_approval], failures
-            self._release_held()
-        return [orphan.row for orphan in orphaned_rows], failures
+            failures += self.hold(unexplained, total)
+        return [orphan.row for orphan in orphaned_rows if orphan.row not in self.awaiting_approval], failures
+
+    def hold(self, rows: list[OrphanedRow], total: int) -> list[Failure]:
+        """Asks for approval to delete *rows*. Returns nothing if it was given already."""
+        self.awaiting_approval = {orphan.row: orphan.uuid for orphan in rows}
+        if self.digest != self._approved:
+            return [self._ask_approval(rows, total)]
+        self._release_held()
+        return []
 
     def run_late(self, replica: Replica, owner_tags: Iterable[str], *, last: bool) -> list[RowKey]:
         """The rows to delete of objects that were rendered after the full pass: *owner_tags* are theirs. *last*: no more are to come."""
@@ -172,15 +174,3 @@ class OrphanCleanup:
             )
             for plugin, count in sorted(self.not_installed.items())
         ]
-
-    def _log_not_adopted(self, replica: Replica) -> None:
-        """Logs how many rows of Kube-OVN stay in the database although no plugin contributes them."""
-        left: collections.Counter[str] = collections.Counter()
-        for table in replica.tables:
-            if "external_ids" in replica.columns(table):
-                for row in replica.table(table).values():
-                    ids = row.columns.get("external_ids")
-                    if isinstance(ids, dict) and ids.get("vendor") == VENDOR and OWNER_TAG not in ids and row.key not in self._store.rows:
-                        left[table] += 1
-        if left:
-            log.warning("rows.left", vendor=VENDOR, rows=dict(left))

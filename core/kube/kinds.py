@@ -12,7 +12,17 @@ import msgspec
 from ovnloom.core.base.net import Network, address_range, enclosing_blocks, networks, sloppy_address
 from ovnloom.core.kube import formats
 from ovnloom.core.kube.fields import Field
-from ovnloom.core.kube.names import APPLIED_CIDR, DEFAULT_PROVIDER, OWNER_UID, RESERVED_LABEL, in_ovn, node_group, router_port, switch_port
+from ovnloom.core.kube.names import (
+    APPLIED_CIDR,
+    CONTROLLER_FINALIZERS,
+    DEFAULT_PROVIDER,
+    OWNER_UID,
+    RESERVED_LABEL,
+    in_ovn,
+    node_group,
+    router_port,
+    switch_port,
+)
 from ovnloom.core.kube.resource import Kind, Metadata, Object
 from ovnloom.core.kube.schema import LabelSelector
 
@@ -289,12 +299,18 @@ class Ip(Object):
     def reserved(self) -> bool:
         """Whether it stays without the pod. We write the label on each that we make or take over."""
         label = self.metadata.labels.get(RESERVED_LABEL)
-        return label == "true" or (label is None and OWNER_UID not in self.metadata.annotations)
+        return label == "true" or (label is None and not self.made_by_controller)
 
     @property
     def made_by_controller(self) -> bool:
         """Whether a controller made it, or took it over."""
-        return OWNER_UID in self.metadata.annotations or self.metadata.labels.get(RESERVED_LABEL) == "false"
+        label = self.metadata.labels.get(RESERVED_LABEL)
+        return OWNER_UID in self.metadata.annotations or label == "false" or (label is None and self.has_inherited_finalizer)
+
+    @property
+    def has_inherited_finalizer(self) -> bool:
+        """Only Kube-OVN writes its finalizer on IP objects."""
+        return not CONTROLLER_FINALIZERS.isdisjoint(self.metadata.finalizers)
 
 
 class VpcSpec(msgspec.Struct, rename="camel"):

@@ -15,6 +15,7 @@ if TYPE_CHECKING:
 VENDOR = "kube-ovn"
 GATEWAY_ID, VPC_ID = "ovnloom-gateway", "ovnloom-vpc"  # in external_ids of a port into a physical network
 CONTROLLER = "kube-ovn-controller"
+CONTROLLER_FINALIZERS = frozenset({f"kubeovn.io/{CONTROLLER}", CONTROLLER})  # older versions of Kube-OVN wrote it without a domain
 ANNOTATION = "ovn.kubernetes.io/"
 PROVIDER = "<provider>.kubernetes.io/"  # begins annotations for a secondary network of a pod: net1.default.ovn.kubernetes.io/ip_address
 DEFAULT_PROVIDER = "ovn"  # of the network that each pod is in; core/kube/attachments.py has those of the others

@@ -91,6 +91,8 @@ async def _commit_all(session: Transactor, units: Sequence[Unit]) -> list[UnitRe
             jobs.append(_Operations(position, operations))
         else:
             results[position] = UnitResult(unit, CommitStatus.COMMITTED)
+    if any(result.status is CommitStatus.REJECTED for result in results.values()):
+        jobs = _without_dependent(jobs, units, results)
     await _commit(session, jobs, units, results)
     return [results[position] for position in range(len(units))]
 
@@ -100,6 +102,9 @@ async def _commit(session: Transactor, jobs: list[_Operations], units: Sequence[
         # inserts first: a change of a row that does not exist yet has no effect, and is no error
         ordered = sorted(((op, job) for job in jobs for op in job.operations), key=lambda pair: pair[0]["op"] != "insert")
         answer = await session.transact([operation for operation, _ in ordered])
+        if answer.status is Status.ERROR and len(jobs) > 1 and any(units[job.position].depends_on_others for job in jobs):
+            jobs = _without_dependent(jobs, units, results)
+            continue
         if answer.status is Status.ERROR and len(jobs) > 1 and answer.index is None:
             # refused at the commit (a duplicate name, a dangling reference): the server does not say which operation is at fault
             half, order = len(jobs) // 2, _inserts_first(units)
@@ -117,6 +122,13 @@ async def _commit(session: Transactor, jobs: list[_Operations], units: Sequence[
                 status, reason = CommitStatus.AGAIN, "a row that it changes is gone"
             results[job.position] = UnitResult(units[job.position], status, reason)
         jobs = [job for job in jobs if job not in concerned] if concerned is not jobs else []
+
+
+def _without_dependent(jobs: list[_Operations], units: Sequence[Unit], results: dict[int, UnitResult]) -> list[_Operations]:
+    for job in jobs:
+        if units[job.position].depends_on_others:
+            results[job.position] = UnitResult(units[job.position], CommitStatus.AGAIN, "another unit was refused")
+    return [job for job in jobs if job.position not in results]
 
 
 _COMMIT_STATUS = {

@@ -76,9 +76,12 @@ Op: TypeAlias = Insert | Update | Mutate | Delete
 class Unit:
     """The operations for one object, *key*. They are committed together. If the server refuses that, each of the *parts* is
     tried alone. A part names the *diff_targets* that it changes.
+
+    One that *depends_on_others* is left out of the transaction, with the result ``AGAIN``, if the server refuses any other unit of it.
     """
 
     key: Key
     ops: tuple[Op, ...] = field(default=())
     parts: Callable[[], Sequence[Unit]] = field(default=tuple, compare=False, repr=False)
     diff_targets: Sequence[DiffTarget] = field(default=(), compare=False, repr=False)
+    depends_on_others: bool = field(default=False, repr=False)

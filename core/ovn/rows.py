@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping
 from typing import Any, TypeAlias, cast
 
+from ovnloom.core.kube.names import VENDOR
 from ovnloom.core.ovn.columns import Atom, Column, TableSchema, Value
 from ovnloom.core.ovn.keys import RowKey
 from ovnloom.core.ovn.schema import OWNER_TAG
@@ -34,6 +35,12 @@ class ReplicaRow(Mapping[str, Any]):
     @property
     def has_owner_tag(self) -> bool:
         return OWNER_TAG in cast("Mapping[str, str]", self.columns.get("external_ids", ()))
+
+    @property
+    def is_inherited(self) -> bool:
+        """Whether Kube-OVN wrote it, and it is not adopted."""
+        ids = self.columns.get("external_ids")
+        return isinstance(ids, dict) and OWNER_TAG not in ids and ids.get("vendor") == VENDOR
 
     def __getitem__(self, column: str) -> Any:
         """Raises ``KeyError`` if this server's table has no such column, or it is not replicated."""

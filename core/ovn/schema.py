@@ -98,6 +98,7 @@ TABLES: dict[str, Table] = {
         parents=(ParentTable("Logical_Router", "static_routes"),),
         by_parent=True,
         assumed={"policy": "dst-ip"},
+        unmarked=True,
     ),
     "NAT": Table(
         key=("type", "external_ip", "external_port_range", "logical_ip"),
@@ -121,11 +122,13 @@ TABLES: dict[str, Table] = {
     ),
     "Load_Balancer": _BY_NAME,
     "Load_Balancer_Group": _BY_NAME,
-    "Load_Balancer_Health_Check": Table(key=("vip",), parents=(ParentTable("Load_Balancer", "health_check"),), by_parent=True),
+    "Load_Balancer_Health_Check": Table(
+        key=("vip",), parents=(ParentTable("Load_Balancer", "health_check"),), by_parent=True, unmarked=True
+    ),
     "Chassis_Template_Var": Table(key=("chassis",)),
     "DHCP_Options": Table(key=("external_ids:ls", "external_ids:port", "cidr")),
     "Meter": _BY_NAME,
-    "Meter_Band": Table(key=("action",), parents=(ParentTable("Meter", "bands"),), by_parent=True),
+    "Meter_Band": Table(key=("action",), parents=(ParentTable("Meter", "bands"),), by_parent=True, unmarked=True),
     "Gateway_Chassis": Table(key=("name",), parents=(ParentTable("Logical_Router_Port", "gateway_chassis"),), unmarked=True),
     "HA_Chassis_Group": _BY_NAME,
     "HA_Chassis": Table(key=("chassis_name",), parents=(ParentTable("HA_Chassis_Group", "ha_chassis"),), by_parent=True),

@@ -77,6 +77,8 @@ class Publishing:
         gone = written.status is WriteStatus.NOT_FOUND and write.verb != "create"  # the watch is about to say so
         self.engine.publisher.answered(write, again=not (written.ok or refused or gone), refused=refused)
         self.publish(self.engine.publisher.take_writes())
+        if self.engine.busy:  # a takeover waits for these answers
+            self._wake()
 
     async def _not_written(self, write: Write, written: WriteResult) -> None:
         log.warning("write.failed", object=str(write.key), verb=write.verb, status=written.status.value, reason=written.reason)

@@ -27,6 +27,7 @@ from ovnloom.sdk import (
     CONFIG_MAPS,
     IPS,
     PODS,
+    SUPPORTED,
     AddressRequest,
     Arrival,
     Contribution,
@@ -61,6 +62,10 @@ class NatPlugin(Plugin):
     name, requires = "nat", ("vpc", "subnet", "service")
     only_annotated = {PODS: (EIP, SNAT)}
     supported_fields = (f"Pod.{EIP}", f"Pod.{SNAT}")
+    if_unsupported = {  # Kube-OVN writes these on the objects; nothing is missing without them
+        OVN_EIPS: {ANNOTATION + "vpc_nat": SUPPORTED},
+        **{kind: {ANNOTATION + "vpc_eip": SUPPORTED} for kind in RULES},
+    }
 
     @hookimpl
     def resource_kinds(self) -> Iterable[Kind[Object]]:

@@ -68,7 +68,7 @@ class ServicePlugin(Plugin):
             yield from problems(obj)
         if isinstance(obj, Service):
             yield from too_large(obj)
-            if RULE_VIP in obj.metadata.annotations and not any(o.kind == SWITCH_LB_RULES.kind for o in obj.metadata.owner_references):
+            if RULE_VIP in obj.metadata.annotations and not _belongs_to_rule(obj, view):
                 yield Warn(f"annotation {RULE_VIP}: gives the Service no address; for one of your own choice make a SwitchLBRule")
         asked = obj.metadata.annotations.get(LOGICAL_ROUTER) if isinstance(obj, Service | SwitchLbRule) else None
         if asked and not view.select(SUBNETS, "vpc", asked):
@@ -214,3 +214,9 @@ class ServicePlugin(Plugin):
         if ip := recorded_ip_object(view, port, rule, subnet):
             return AddressRequest(port, (subnet,), ip.addresses, ip.spec.mac_address, recorded=True)
         return AddressRequest(port, (subnet,))
+
+
+def _belongs_to_rule(service: Service, view: View) -> bool:
+    """Kube-OVN gives the Service of a SwitchLBRule no owner."""
+    owned = any(owner.kind == SWITCH_LB_RULES.kind for owner in service.metadata.owner_references)
+    return owned or view.get(SWITCH_LB_RULES, service.metadata.name.removeprefix("slr-")) is not None

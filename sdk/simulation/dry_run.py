@@ -147,6 +147,8 @@ class DryRun:
 
     def commit(self, units: Sequence[Unit]) -> list[UnitResult]:
         results = [replace(result, parts=[self._result_of(part) for part in parts_of(result)]) for result in map(self._result_of, units)]
+        if any(result.status is CommitStatus.REJECTED for result in results):
+            results = [UnitResult(result.unit, CommitStatus.AGAIN) if result.unit.depends_on_others else result for result in results]
         if committed := [unit for result in results for unit in result.committed_units]:
             self.units += committed
             self.database.commit(op for unit in committed for op in unit.ops)
@@ -206,14 +208,14 @@ class DryRun:
 
     # the live cluster
 
-    async def load(self, client: Client) -> None:
+    async def load(self, client: Client, *, missing_ok: bool = False) -> None:
         """Fills the caches from the API server and marks everything for rendering. Waits for the server as long as necessary.
 
-        Raises ``ApiError`` if a kind may not be listed.
+        Raises ``ApiError`` if a kind may not be listed. *missing_ok*: kinds whose CRDs are not installed count as empty.
         """
         # Objects that refer to others are last in `kinds`. They are listed first, so that what they refer to is not older.
         for name, cache in reversed(self.caches.items()):
-            if not await _listed(Reflector(client, cache)):
+            if not await _listed(Reflector(client, cache), missing_ok):
                 self.absent.add(name)
         newest = max((version_of(obj) for cache in self.caches.values() for obj in cache.all()), default=0)
         self._versions = count(max(newest, *(cache.resource_version for cache in self.caches.values())) + 1)
@@ -228,7 +230,7 @@ class DryRun:
         self._versions = other._versions
 
 
-async def _listed(reflector: Reflector[Object]) -> bool:
+async def _listed(reflector: Reflector[Object], missing_ok: bool) -> bool:
     """Fills the cache of *reflector*. Returns whether the cluster has the kind."""
     failures = 0
     while True:
@@ -238,7 +240,7 @@ async def _listed(reflector: Reflector[Object]) -> bool:
         except ApiError as error:
             if error.status in (401, 403):
                 raise
-            if error.not_found and reflector.optional:
+            if error.not_found and (reflector.optional or missing_ok):
                 return False
         failures += 1
         await asyncio.sleep(backoff.delay(failures, first=0.2, most=5.0))

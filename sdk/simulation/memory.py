@@ -101,6 +101,20 @@ class Database:
                         self.replica.apply({name: {holder: {"modify": {column.name: ["set", [["uuid", uuid]]]}}}})
 
 
+def database_of(tables: Mapping[str, Iterable[Mapping[str, Any]]]) -> Database:
+    """*tables* has rows as a server returns them. Columns that OVN 25.03 does not have are left out."""
+    database = Database()
+
+    def without_defaults(table: str, row: Mapping[str, Any]) -> dict[str, Any]:
+        columns = database.replica.columns(table)
+        return {name: value for name, value in row.items() if name in columns and columns[name].decode(value) != columns[name].default}
+
+    database.replica.load(
+        {table: {row["_uuid"][1]: {"initial": without_defaults(table, row)} for row in rows} for table, rows in tables.items()}
+    )
+    return database
+
+
 @cache
 def _schema() -> Schema:
     """That of OVN 25.03."""

@@ -2,6 +2,9 @@
 
 from __future__ import annotations
 
+from dataclasses import replace
+from typing import Any
+
 import pytest
 
 from ovnloom.core.ovn.committer import CommitStatus
@@ -41,6 +44,16 @@ async def test_a_duplicate_name_is_charged_to_who_brings_it(session: Session) ->
     assert "constraint violation" in results[11].reason and "taken" in results[11].reason
     assert _there(session, *(f"p{n}" for n in range(16))) == {f"p{n}" for n in range(16) if n != 11}
     assert session.requests - before <= 9  # 1 and 2 for each of 4 halvings
+
+
+@pytest.mark.parametrize("fault", [{"tag": 70_000}, {"colour": "blue"}], ids=["refused by the server", "never sent"])
+async def test_a_unit_that_depends_on_the_others_is_left_out_if_one_is_refused(session: Session, fault: dict[str, Any]) -> None:
+    await with_switch(session)
+    dependent = replace(unit("last", *port("last")), depends_on_others=True)
+    results = await session.commit([unit("good", *port("good")), unit("bad", *port("bad", **fault)), dependent])
+    assert [result.status for result in results] == [OK, BAD, CommitStatus.AGAIN]
+    assert _there(session, "good", "bad", "last") == {"good"}
+    assert [result.status for result in await session.commit([unit("more", *port("more")), dependent])] == [OK, OK]
 
 
 async def test_a_bad_value_is_charged_without_a_search(session: Session) -> None:
