@@ -15,7 +15,7 @@ from typing import TypeVar
 
 import structlog
 
-from ovnloom.agent import forwarding, kernel, nft
+from ovnloom.agent import forwarding, inherited_rules, kernel, nft
 from ovnloom.agent.diff import excessive_mtu, network_mtu, switch_writes, tunnel_writes
 from ovnloom.agent.notifications import Notifications
 from ovnloom.agent.one_armed_routers import OneArmedRouters
@@ -311,6 +311,8 @@ class Host:
                 self.firewall_writes += 1
                 log.info("firewall.written", rules=text.count("masquerade"))
             self._notifications.chains = await forwarding.allow_forwarding(forwarded)
+            if forwarded and not self._forwarded:  # the node's port is there, and with it our rules
+                await netns.in_thread(inherited_rules.remove)
             self._forwarded, self._legacy = forwarded, legacy
         except OSError:
             self._firewall_dirty = True  # until the write has succeeded
