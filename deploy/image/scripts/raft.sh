@@ -17,6 +17,17 @@ others() {
   local address
   for address in "${MEMBERS[@]}"; do [ "$address" = "$ME" ] || echo "$address"; done
 }
+members_before() { # those that come before this one in NODE_IPS
+  local address
+  for address in "${MEMBERS[@]}"; do
+    [ "$address" != "$ME" ] || break
+    echo "$address"
+  done
+}
+is_own_address() { # is_own_address nb|sb RAFT_ADDRESS: with any protocol. Kube-OVN puts IPv4 addresses in brackets too
+  local address=${2#*:}
+  [ "${address//[][]/}" = "$ME:$(raft_port "$1")" ]
+}
 schema_file() { echo "$SCHEMA_DIR/ovn-$1.ovsschema"; }
 
 ASIDE="" BACKUPS=5 # the last one's name; how many are kept of each database
@@ -62,6 +73,10 @@ waits() { # waits nb|sb ADDRESS: that member is there, and waits for a cluster t
   local row
   row=$(database_of "$1" "$2") && [[ $row == *'"model":"clustered"'* ]] && ! in_cluster "$row"
 }
+all_wait() { # all_wait nb|sb "ADDRESS…"
+  local address
+  for address in $2; do waits "$1" "$address" || return 1; done
+}
 
 index_in() { [[ $1 =~ \"index\":([0-9]+) ]] && echo "${BASH_REMATCH[1]}" || echo 0; } # index_in ROW: how far that member's log is applied
 catch_up() { # catch_up nb|sb PID: returns when this member has what the others had just now; false if its server, which is PID, ended
@@ -87,6 +102,7 @@ broken() { # broken FILE: no server can start with it
 
 prepare_db() { # prepare_db nb|sb
   local file=$DB_DIR/ovn${1}_db.db
+  rm -f "$RUN_DIR/ovn$1_db.placeholder"
   if [ -e "$file" ] && [ ! -s "$file" ]; then archive "$file" "$file is empty"; fi
   if [ -e "$file" ] && ! ovsdb-tool db-name "$file" >/dev/null 2>&1; then archive "$file" "$file is not a database"; fi
   # a server that ended at once may have met damage further inside
@@ -94,42 +110,47 @@ prepare_db() { # prepare_db nb|sb
   if ((${#MEMBERS[@]} == 1)); then single "$1" "$file"; else member "$1" "$file"; fi
 }
 
+make_standalone() { archive "$1" "$2" && ovsdb-tool cluster-to-standalone "$1" "$ASIDE"; } # make_standalone FILE REASON
+
 single() { # one member: a standalone file
   if [ ! -e "$2" ]; then
     ovsdb-tool create "$2" "$(schema_file "$1")"
     return
   fi
   if ovsdb-tool db-is-clustered "$2"; then # there were more members
-    archive "$2" "one member is left, its file becomes a standalone one" || return 1
-    ovsdb-tool cluster-to-standalone "$2" "$ASIDE" || return 1
+    make_standalone "$2" "one member is left, its file becomes a standalone one" || return 1
   fi
   convert_file "$1" "$2"
 }
 
 member() { # one of several members: a Raft file
-  local contents own alone=""
+  local contents own address alone="" rejoining="" remote=()
   contents=$(schema_file "$1")
   own=$(raft_address "$1" "$ME")
-  if [ -e "$2" ]; then
-    if ovsdb-tool db-is-standalone "$2"; then alone=yes # there was one member: maybe this one
-    elif [ "$(ovsdb-tool db-local-address "$2")" = "$own" ]; then return 0
-    else archive "$2" "its member had the address $(ovsdb-tool db-local-address "$2"), this one has $own" || return 1; fi
+  if [ -e "$2.leaving" ]; then # see move_to_tls
+    [ ! -e "$2" ] || archive "$2" "this member joins again, with TLS" || return 1
+    rejoining=yes
   fi
+  if [ -e "$2" ] && ovsdb-tool db-is-clustered "$2"; then
+    address=$(ovsdb-tool db-local-address "$2")
+    if is_own_address "$1" "$address" && [[ $PROTOCOL == ssl || $address == tcp:* ]]; then return 0
+    elif ! ovsdb-tool db-cid "$2" >/dev/null 2>&1; then rm -f "$2" # it never joined, and has no data
+    else make_standalone "$2" "its member had the address $address, this one has $own" || return 1; fi
+  fi
+  [ ! -e "$2" ] || alone=yes
   if [ -n "$alone" ] || [ "$ME" = "${MEMBERS[0]}" ]; then
     case $(cluster_elsewhere "$1") in
     none)
-      # The first member creates the cluster, but for one that the others have let go first, because it alone had the database.
-      if [ "$ME" = "${MEMBERS[0]}" ] || waits "$1" "${MEMBERS[0]}"; then
-        if [ -n "$alone" ]; then
-          archive "$2" "there are ${#MEMBERS[@]} members now, the standalone file becomes a Raft one" || return 1
-          contents=$ASIDE
-        fi
-        log "$1: no other member has a cluster: creating it"
-        ovsdb-tool --election-timer="${ELECTION_TIMER:-5000}" create-cluster "$2" "$contents" "$own"
+      if [ -z "$alone" ]; then
+        if all_wait "$1" "$(others)"; then create_cluster "$1" "$2" "$contents"; else create_placeholder "$1" "$2"; fi
         return
+      elif all_wait "$1" "$(members_before)"; then
+        archive "$2" "there are ${#MEMBERS[@]} members now, the standalone file becomes a Raft one" && create_cluster "$1" "$2" "$ASIDE"
+        return
+      else
+        log "$1: waiting for $(members_before | xargs), which may have a cluster"
+        return 1
       fi
-      log "$1: waiting for the first member, ${MEMBERS[0]}, which may have a cluster"
-      return 1
       ;;
     leaderless)
       log "$1: the other members have a cluster without a leader; waiting, for a second cluster beside it would lose theirs"
@@ -138,21 +159,59 @@ member() { # one of several members: a Raft file
     esac
   fi
   [ -z "$alone" ] || archive "$2" "another member has the database, this one joins it" || return 1
-  local address remote=()
   for address in $(others); do remote+=("$(raft_address "$1" "$address")"); done
+  # after TLS was turned on, the others may still have their Raft addresses without it
+  [ -z "$rejoining" ] || remote+=("${remote[@]/#ssl:/tcp:}")
   log "$1: joining by ${remote[*]}"
   ovsdb-tool join-cluster "$2" "$(schema_of "$1")" "$own" "${remote[@]}"
 }
+create_cluster() { # create_cluster nb|sb FILE CONTENTS
+  log "$1: no other member has a cluster: creating it"
+  ovsdb-tool --election-timer="${ELECTION_TIMER:-5000}" create-cluster "$2" "$3" "$(raft_address "$1" "$ME")"
+}
+# A member that does not answer may have the data. Meanwhile the first one serves a database that joins nobody, which tells the others that it has
+# none. It must not speak Raft yet: they would remember its server ID, and ignore the one that it gets when it creates the cluster.
+create_placeholder() { # create_placeholder nb|sb FILE
+  log "$1: waiting for all of $(others | xargs): an empty cluster is created only if none of them has data"
+  ovsdb-tool join-cluster "$2" "$(schema_of "$1")" "unix:$RUN_DIR/ovn$1_db.placeholder" "unix:$RUN_DIR/nobody"
+}
+placeholder_is_done() { # placeholder_is_done nb|sb: its server has to restart, to create the cluster or to join one
+  [ -S "$RUN_DIR/ovn$1_db.placeholder" ] && { all_wait "$1" "$(others)" || [ "$(cluster_elsewhere "$1")" != none ]; }
+}
 
+servers() { # servers nb|sb -> a line for each server of the cluster: ID ADDRESS self|other
+  ovs-appctl -T 5 -t "$RUN_DIR/ovn$1_db.ctl" cluster/status "$(schema_of "$1")" |
+    sed -En 's/^ +(\w+) \(\w+ at ([^)]+)\) \(self\).*/\1 \2 self/p; t; s/^ +(\w+) \(\w+ at ([^)]+)\).*/\1 \2 other/p'
+}
 # A member that lost its file joins under a new identity; the old one would count towards the majority for ever.
 forget_former_self() { # forget_former_self nb|sb
   ((${#MEMBERS[@]} > 1)) || return 0
-  local control=$RUN_DIR/ovn${1}_db.ctl schema line id
-  schema=$(schema_of "$1")
-  while read -r line; do
-    [[ $line == *" at $(raft_address "$1" "$ME"))"* && $line != *"(self)"* ]] || continue
-    id=${line%% *}
+  local id address who
+  while read -r id address who; do
+    [ "$who" = other ] && is_own_address "$1" "$address" || continue
     log "$1: removing this member's former identity $id"
-    ovs-appctl -T 10 -t "$control" cluster/kick "$schema" "$id"
-  done < <(ovs-appctl -T 5 -t "$control" cluster/status "$schema")
+    ovs-appctl -T 10 -t "$RUN_DIR/ovn$1_db.ctl" cluster/kick "$(schema_of "$1")" "$id"
+  done < <(servers "$1")
+}
+
+# The protocol is part of a member's Raft address, which cannot change. So after TLS was turned on, the members keep their cluster without it
+# until all of them have the keys. Then they leave and join again, one after the other.
+is_next_for_tls() { # is_next_for_tls nb|sb
+  local known address
+  known=$(servers "$1" | tr -d '[]')
+  (($(wc -l <<<"$known") == ${#MEMBERS[@]})) || return 1
+  for address in $(members_before); do [[ $known == *" ssl:$address:$(raft_port "$1") "* ]] || return 1; done
+  for address in $(others); do [[ $(database_of "$1" "$address") == *'"connected":true'* ]] || return 1; done
+}
+move_to_tls() { # move_to_tls nb|sb PID: ends the server, which is PID, when it has left the cluster
+  rm -f "$DB_DIR/ovn$1_db.db.leaving" # it has joined
+  [ "$PROTOCOL" = ssl ] && ((${#MEMBERS[@]} > 1)) && servers "$1" | grep -q ' tcp:.* self$' || return 0
+  log "$1: Raft goes on without TLS until all members have it"
+  until is_next_for_tls "$1"; do
+    nap 2
+    kill -0 "$2" 2>/dev/null || return 1
+  done
+  touch "$DB_DIR/ovn$1_db.db.leaving" && ovs-appctl -T 10 -t "$RUN_DIR/ovn$1_db.ctl" cluster/leave "$(schema_of "$1")" || return 1
+  ovsdb-client -t 60 wait "unix:$RUN_DIR/ovn$1_db.sock" "$(schema_of "$1")" removed
+  "stop_$1" "$2"
 }

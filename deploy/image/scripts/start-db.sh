@@ -68,8 +68,9 @@ prepare_nb() { fresh nb && prepare_db nb && local_config nb 6641 "${NB_PROBE_INT
 prepare_sb() { fresh sb && prepare_db sb && local_config sb 6642 "${SB_PROBE_INTERVAL:-60000}"; }
 run_nb() { log_to ovn/ovsdb-server-nb && server nb; }
 run_sb() { log_to ovn/ovsdb-server-sb && server sb; }
-started_nb() { settle nb "$1" && convert_cluster nb && settled nb && nb_options; }
-started_sb() { settle sb "$1" && convert_cluster sb && settled sb && until ovn-sbctl --no-leader-only -t 60 --db="unix:$RUN_DIR/ovnsb_db.sock" init; do sleep 1; done; }
+started_nb() { settle nb "$1" && convert_cluster nb && settled nb && nb_options && move_to_tls nb "$1"; }
+started_sb() { settle sb "$1" && convert_cluster sb && settled sb && sb_init && move_to_tls sb "$1"; }
+sb_init() { until ovn-sbctl --no-leader-only -t 60 --db="unix:$RUN_DIR/ovnsb_db.sock" init; do sleep 1; done; }
 stop_nb() { orderly ovnnb_db.ctl "$1"; }
 stop_sb() { orderly ovnsb_db.ctl "$1"; }
 
@@ -93,7 +94,8 @@ settle() { # settle nb|sb PID: once it serves, trim memory on compaction, catch 
   while :; do
     # From one member to several: that one alone has the database, and only its restart makes a cluster. So it is the next to be replaced.
     if [ "$(cluster_elsewhere "$1")" = alone ]; then touch "$RUN_DIR/ovn$1_db.next"; else rm -f "$RUN_DIR/ovn$1_db.next"; fi
-    ! ovsdb-client -t 10 wait "unix:$RUN_DIR/ovn$1_db.sock" "$(schema_of "$1")" connected 2>/dev/null || break
+    ! { ovsdb-client -t 2 wait "unix:$RUN_DIR/ovn$1_db.sock" "$(schema_of "$1")" connected; } 2>/dev/null || break
+    ! placeholder_is_done "$1" || { "stop_$1" "$2" && return 1; }
     kill -0 "$2" 2>/dev/null || return 1
   done
   rm -f "$RUN_DIR/ovn$1_db.next"
@@ -107,12 +109,28 @@ nb_options() { # any member may write: a follower passes it on; writing what is 
     options:bfd-min-rx=400 options:bfd-mult=4; do sleep 1; done # ms, packets: a gateway that is silent for longer is dead. A switch restarts in 1.1 s
 }
 
+# Kube-OVN's rows rely on its patches of OVN. Until the controller has replaced them, the flows that its northd wrote stay as they are.
+has_only_inherited_routers() {
+  local ids
+  ids=$(ovn-nbctl --no-leader-only -t 10 --db="unix:$RUN_DIR/ovnnb_db.sock" --bare --columns=external_ids list Logical_Router 2>/dev/null)
+  [[ $ids == *vendor=kube-ovn* && $ids != *ovnloom=* ]]
+}
+await_takeover() { # await_takeover PID: false if northd, which is PID, ended
+  has_only_inherited_routers || return 0
+  log "ovn-northd is paused until kube-ovn-controller has taken over the rows of Kube-OVN"
+  while has_only_inherited_routers; do
+    grep -qm1 ovnloom= < <(ovsdb-client -t 60 monitor "unix:$RUN_DIR/ovnnb_db.sock" OVN_Northbound Logical_Router external_ids 2>/dev/null)
+    kill -0 "$1" 2>/dev/null || return 1
+  done
+}
 prepare_northd() { # at the start of the pod: northd would wait out a back-off of a second
-  await "$RUN_DIR" test -S "$RUN_DIR/ovnnb_db.sock" -a -S "$RUN_DIR/ovnsb_db.sock"
+  await "$RUN_DIR" test -S "$RUN_DIR/ovnnb_db.sock" -a -S "$RUN_DIR/ovnsb_db.sock" || return 1
+  paused=()
+  if ((${#MEMBERS[@]} > 1)) || has_only_inherited_routers; then paused=(--dry-run); fi
 }
 run_northd() {
-  local nb sb paused=()
-  if ((${#MEMBERS[@]} == 1)); then nb=unix:$RUN_DIR/ovnnb_db.sock sb=unix:$RUN_DIR/ovnsb_db.sock; else nb=$(remotes 6641) sb=$(remotes 6642) paused=(--dry-run); fi
+  local nb sb
+  if ((${#MEMBERS[@]} == 1)); then nb=unix:$RUN_DIR/ovnnb_db.sock sb=unix:$RUN_DIR/ovnsb_db.sock; else nb=$(remotes 6641) sb=$(remotes 6642); fi
   log_to ovn/ovn-northd
   exec ovn-northd "${paused[@]}" "${LOGGING[@]}" "${TLS[@]}" --pidfile="$RUN_DIR/ovn-northd.pid" --overwrite-pidfile --unixctl="$RUN_DIR/ovn-northd.ctl" \
     --ovnnb-db="$nb" --ovnsb-db="$sb" --n-threads="${OVN_NORTHD_N_THREADS:-1}"
@@ -126,11 +144,11 @@ slow_down() { # slow_down PID FILE: a paused northd of OVN 25.03 takes a whole C
   done
 }
 started_northd() {
-  ((${#MEMBERS[@]} > 1)) || return 0
+  ((${#paused[@]})) || return 0
   local waiting=$RUN_DIR/ovn-northd.$1.waiting
   touch "$waiting"
   slow_down "$1" "$waiting" &
-  await_conversion nb "$1" && await_conversion sb "$1"
+  await_conversion nb "$1" && await_conversion sb "$1" && await_takeover "$1"
   rm -f "$waiting"
   ask_when_there ovn-northd "$1" resume
 }

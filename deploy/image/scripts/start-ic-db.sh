@@ -22,7 +22,7 @@ schema_file() { echo "$SCHEMA_DIR/ovn${1//_/-}.ovsschema"; }
 client_port() { if [ "$1" = _ic_nb ]; then echo "${IC_NB_PORT:-6645}"; else echo "${IC_SB_PORT:-6646}"; fi; }
 raft_port() { echo $(($(client_port "$1") + 2)); }
 socket_of() { echo "unix:$RUN_DIR/ovn$1_db.sock"; }
-connected() { ovsdb-client -t 10 wait "$(socket_of "$1")" "$(schema_of "$1")" connected >/dev/null 2>&1; }
+connected() { ovsdb-client -t 2 wait "$(socket_of "$1")" "$(schema_of "$1")" connected; } >/dev/null 2>&1
 
 [ "${1:-}" != ready ] || exec ./probes.py interconnect ready
 if [ "$PROTOCOL" = ssl ]; then
@@ -48,6 +48,7 @@ prepare() { # prepare DATABASE READ_ONLY
 serve() { exec ovsdb-server "${LOGGING[@]}" "${TLS[@]}" --unixctl="$RUN_DIR/ovn$1_db.ctl" --config-file="$RUN_DIR/ovn$1_db.json"; }
 settle() { # settle DATABASE PID: false if its server ended
   until await "$RUN_DIR $2" test -S "$RUN_DIR/ovn$1_db.sock" && connected "$1"; do
+    ! placeholder_is_done "$1" || { orderly "$@" && return 1; }
     kill -0 "$2" 2>/dev/null || return 1
   done
   catch_up "$1" "$2" && forget_former_self "$1" && convert_cluster "$1"
