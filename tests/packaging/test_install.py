@@ -727,3 +727,14 @@ def test_another_namespace_will_do(installed: Cluster) -> None:
     assert installed.get("/apis/apps/v1/namespaces/network/daemonsets/kube-ovn-cni")["kind"] == "DaemonSet"
     assert "cannot be imported into the current release" in installed.helm("install", "ovnloom", str(CHART), check=False)  # one is enough
     assert installed.get("/apis/apps/v1/namespaces/kube-system/daemonsets")["items"] == []
+
+
+def test_a_running_kube_ovn_is_not_touched(cluster: Cluster) -> None:
+    pod = {"containers": [{"name": "c", "image": "i"}], "volumes": [{"name": "host-run-ovn", "hostPath": {"path": "/run/ovn"}}]}
+    spec = {"selector": {"matchLabels": {"app": "ovs"}}, "template": {"metadata": {"labels": {"app": "ovs"}}, "spec": pod}}
+    cluster.request("POST", "/api/v1/namespaces", {"metadata": {"name": "kube-ovn"}})
+    cluster.request("POST", "/apis/apps/v1/namespaces/kube-ovn/daemonsets", {"metadata": {"name": "ovs-ovn"}, "spec": spec})
+    said = cluster.helm(
+        "template", "ovnloom", str(CHART), "--dry-run=server", "--kube-version=1.34.0", "--set=namespace=kube-ovn", check=False
+    )
+    assert "this cluster runs Kube-OVN" in said

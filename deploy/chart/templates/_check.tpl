@@ -1,5 +1,6 @@
 {{/* What is wrong with the values, all of it at once, in the words of Helm's own check of the schema. */}}
 {{- define "ovnloom.check" -}}
+{{- include "ovnloom.refuseKubeOvn" . -}}
 {{- $found := dict "wrong" list "idle" list -}}
 {{- include "ovnloom.checkKeys" (dict "keys" (.Files.Get "keys.yaml" | fromYaml) "values" .Values "at" "" "found" $found "root" .) -}}
 {{- include "ovnloom.checkImage" (dict "root" . "found" $found) -}}
@@ -21,6 +22,17 @@
 {{- fail (printf "these values cannot be used:\n- %s\n" (join "\n- " $found.wrong)) -}}
 {{- end -}}
 {{- toJson $found.idle -}}
+{{- end }}
+
+{{/* Helm would replace all parts at once, and fail halfway on fields that cannot be changed. */}}
+{{- define "ovnloom.refuseKubeOvn" -}}
+{{- range list (list "DaemonSet" "ovs-ovn") (list "Deployment" "ovn-central") -}}
+{{- range dig "spec" "template" "spec" "volumes" list (lookup "apps/v1" (first .) $.Values.namespace (last .) | default dict) -}}
+{{- if eq .name "host-run-ovn" -}}
+{{- fail "this cluster runs Kube-OVN, which Helm alone cannot replace. Nothing was changed; see docs/from-kube-ovn.md" -}}
+{{- end -}}
+{{- end -}}
+{{- end -}}
 {{- end }}
 
 {{- define "ovnloom.wrong" -}}{{/* (list $found "/a/b" "message") */}}
