@@ -98,7 +98,6 @@ TABLES: dict[str, Table] = {
         parents=(ParentTable("Logical_Router", "static_routes"),),
         by_parent=True,
         assumed={"policy": "dst-ip"},
-        unmarked=True,
     ),
     "NAT": Table(
         key=("type", "external_ip", "external_port_range", "logical_ip"),

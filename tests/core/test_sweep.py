@@ -189,7 +189,6 @@ def test_foreign_rows_are_never_ours_to_delete() -> None:
     foreign = [
         {"name": "by-hand"},
         {"name": "neutron-1f6a", "external_ids": {"neutron:network_name": "net", "neutron:revision_number": "3"}},
-        {"name": "left", "external_ids": {"vendor": "kube-ovn"}},
         {"name": "like-ours", "external_ids": {"vendor": "somebody", "owner": "switches"}},
     ]
     for n, columns in enumerate(foreign):

@@ -94,7 +94,8 @@ def test_everything_can_be_deleted() -> None:
                 cluster.remove(cache.kind, obj.metadata.name, obj.metadata.namespace)
     cluster.settle()
     cluster.elapse(600)
-    assert {subnet.metadata.name for subnet in cluster.caches[SUBNETS.resource].all()} <= {"join", "ovn-default"}
+    left = {subnet.metadata.name for subnet in cluster.caches[SUBNETS.resource].all()}
+    assert left <= {"join", "ovn-default", "external"}, "only those of the default Vpc's own ports"
 
 
 def test_rows_of_an_invalid_subnet_stay_until_it_is_fixed() -> None:

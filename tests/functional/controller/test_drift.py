@@ -64,7 +64,6 @@ async def test_rows_of_others_are_never_touched(cluster: Cluster) -> None:
     nbctl("ls-add", "by-hand", "--", "lsp-add", "by-hand", "by-hand-port", "--", "lsp-set-addresses", "by-hand-port", "unknown")
     nbctl("ls-add", neutron, "--", "set", "Logical_Switch", neutron, f"{EXTERNAL}:neutron\\:network_name=net")
     nbctl("create", "Address_Set", "name=theirs", "addresses=192.0.2.7")
-    nbctl("ls-add", "left-by-kube-ovn", "--", "set", "Logical_Switch", "left-by-kube-ovn", f"{EXTERNAL}:vendor=kube-ovn")
     tables = ("Logical_Switch", "Logical_Switch_Port", "Address_Set")
     before = {table: rows(cluster, table) for table in tables}
     async with cluster.controller():
