@@ -186,8 +186,7 @@ class IptablesEIP(Object):
     @property
     def gateway(self) -> str:
         """The gateway that has it; empty if none does. Kube-OVN's status does not name one."""
-        taken_over = self.status.ready and not self.status.conditions
-        return self.status.nat_gw_dp or (self.spec.nat_gw_dp if taken_over else "")
+        return self.status.nat_gw_dp or (self.spec.nat_gw_dp if self.status.ready else "")
 
 
 def _readable(*texts: str) -> tuple[str, ...]:

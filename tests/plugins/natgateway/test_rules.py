@@ -315,3 +315,13 @@ def test_beside_an_external_port_only_who_has_the_route_leaves_by_the_gateway(
     start(cluster)
     apply(cluster, eip("out"), snat("all", "out", "10.0.0.0/16"))
     assert [row["addresses"] for name, row in cluster.rows("Address_Set").items() if name.endswith(".internal_v4")] == [sources]
+
+
+def test_rules_stay_in_effect_when_kube_ovn_has_had_the_cluster_in_between() -> None:
+    """Its CRD drops ``status.natGwDp`` of an EIP, but keeps our conditions."""
+    cluster = serving(eip("out", 7), snat("all", "out", "10.0.1.0/24"))
+    before = elements(cluster)
+    cluster.put({**eip("out", 7), "status": {"natGwDp": None}})
+    restarted = cluster.restarted()
+    assert before and elements(restarted) == before
+    assert not [write.key for write in restarted.writes if write.key.resource != EIPS.resource], "a gap would end the rule's connections"
