@@ -4,12 +4,13 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 from contextlib import suppress
+from dataclasses import replace
 from typing import Any, NamedTuple
 
 import msgspec
 
 from ovnloom.core.base import net
-from ovnloom.core.kube.kinds import NETWORK_ATTACHMENT_DEFINITIONS, NODES, Node, Pod, Subnet
+from ovnloom.core.kube.kinds import NETWORK_ATTACHMENT_DEFINITIONS, NODES, PODS, Node, Pod, Subnet
 from ovnloom.core.kube.names import CHASSIS, in_ovn
 from ovnloom.core.kube.pod_config import POD_CONFIGS
 from ovnloom.core.kube.resource import Fields, Kind, Object
@@ -18,6 +19,7 @@ from ovnloom.sdk.names import NIC, POD_MTU, report_key
 
 __all__ = [
     "DEFAULT_ROUTE",
+    "SWITCH_PODS",
     "VLANS",
     "ExternalLink",
     "external_link",
@@ -25,6 +27,7 @@ __all__ = [
     "member_labels",
     "mtu_options",
     "provider_network",
+    "switch_restarts",
     "why_node_is_cut_off",
     "why_own_node_is_unreachable",
     "why_pod_is_cut_off",
@@ -52,6 +55,19 @@ class Vlan(Object):
 
 
 VLANS: Kind[Vlan] = Kind("kubeovn.io", "v1", "vlans", "Vlan", Vlan, namespaced=False, optional=True)
+
+
+def _node_of_switch(pod: Pod) -> Iterable[str]:
+    return (pod.spec.node_name,) if pod.spec.host_network and pod.metadata.labels.get("app") == "ovs" and not pod.finished else ()
+
+
+# Pods, with the index that ``switch_restarts`` reads. The plugin ``vpc`` lists this kind.
+SWITCH_PODS = replace(PODS, indexes={"switch on node": _node_of_switch})
+
+
+def switch_restarts(node: str, view: View) -> bool:
+    """Whether a new Pod of ``ovs-ovn`` is about to replace the switch of *node*. It waits for gateways to move to another node."""
+    return len(list(view.select(SWITCH_PODS, "switch on node", node))) > 1
 
 
 def provider_network(subnet: Subnet, view: View) -> str:

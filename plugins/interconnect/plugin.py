@@ -33,6 +33,7 @@ from ovnloom.sdk import (
     shown,
 )
 from ovnloom.sdk.names import CHASSIS, IC_GATEWAY_LABEL, REMOTE_TUNNELS, TRANSIT_ADDRESSES
+from ovnloom.sdk.uplinks import switch_restarts
 
 
 class InterconnectPlugin(Plugin):
@@ -152,9 +153,11 @@ class InterconnectPlugin(Plugin):
             return
         if name_clashes := [switch.name for switch in status.switches if view.get(SUBNETS, switch.name)]:
             raise Invalid(f"Subnet {name_clashes[0]} has the name of a transit switch; give the Subnet another name")
+        nodes = (view.get(NODES, name) for name in config.gateways if switch_restarts(name, view))
+        restarting = {node.metadata.annotations.get(CHASSIS) for node in nodes if node}
         for index, switch in enumerate(status.switches):
             first = index % len(chassis)  # so that each gateway carries a share
-            yield from rows.ports(router, zone, switch, [*chassis[first:], *chassis[:first]])
+            yield from rows.ports(router, zone, switch, sorted([*chassis[first:], *chassis[:first]], key=restarting.__contains__))
             yield from rows.border_policies(router, zone, switch, local)
         for decision in routes.decide(status.routes, local, self.config.remote_blocks) if config.auto_route else ():
             if decision.refusal:

@@ -9,7 +9,7 @@ from ovnloom.plugins.natgateway.gateways import Gateway
 from ovnloom.plugins.natgateway.model import ACTIVE_POD, GATEWAY_OF_POD
 from ovnloom.sdk import CONDITIONED_NODES, PODS, AddressLease, Pod, View, older_first
 from ovnloom.sdk.names import CHASSIS
-from ovnloom.sdk.uplinks import why_pod_is_cut_off
+from ovnloom.sdk.uplinks import switch_restarts, why_pod_is_cut_off
 from ovnloom.sdk.workloads import filtered_by
 
 INDEX = "nat gateway"
@@ -67,7 +67,9 @@ def replicas_of(gateway: Gateway, view: View) -> Sequence[Replica]:
     def rank(replica: Replica) -> tuple[object, ...]:
         leaving = bool(replica.pod.metadata.deletion_timestamp) or not replica.node_ready
         chosen_by_ovn = bool(reached) and replica.chassis == reached
-        return not replica.can_serve, not replica.runs, leaving, not chosen_by_ovn, replica.name != current, older_first(replica.pod)
+        restarts = len(replicas) > 1 and switch_restarts(replica.pod.spec.node_name, view)
+        health = not replica.can_serve, not replica.runs, leaving, restarts
+        return health, not chosen_by_ovn, replica.name != current, older_first(replica.pod)
 
     return sorted(replicas, key=rank)
 

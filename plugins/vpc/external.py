@@ -40,7 +40,7 @@ from ovnloom.sdk.forwarded import narrow_subnets
 from ovnloom.sdk.names import ANNOTATION, CHASSIS, NO_ATTACHMENT, in_ovn, localnet_port, report_key
 from ovnloom.sdk.ovn import derived_mac
 from ovnloom.sdk.routes import ONLY_EXTRA, untracked_at_localnet, wanted_external_subnets
-from ovnloom.sdk.uplinks import VLANS, mtu_options, why_node_is_cut_off
+from ovnloom.sdk.uplinks import VLANS, mtu_options, switch_restarts, why_node_is_cut_off
 
 GATEWAY_LABEL = ANNOTATION + "external-gw"  # "true" on the gateway nodes of external ports
 MAX_GATEWAYS = 5  # of a port: the active one, and those that may take its place
@@ -152,10 +152,12 @@ def gateways(external_port: ExternalPort, view: View) -> Sequence[Gateway]:
     active_chassis, ip = view.hosting_chassis(external_port.name), view.get(IPS, external_port.name)
     recorded_node = ip.spec.node_name if ip else ""  # survives a rebuild of the database
 
-    def rank(gateway: Gateway) -> tuple[bool, bool, bool, bool, int, bytes]:
+    def rank(gateway: Gateway) -> tuple[object, ...]:
         digest = sha256(f"{external_port.vpc}{gateway.chassis}".encode()).digest()
         position = configured.index(gateway.node) if gateway.node in configured else len(configured)
-        return gateway.cut_off, gateway.chassis != active_chassis, not gateway.ready, gateway.node != recorded_node, position, digest
+        leaving = any(other.ready for other in usable if other is not gateway) and switch_restarts(gateway.node, view)
+        preference = not gateway.ready, gateway.node != recorded_node, position, digest
+        return gateway.cut_off, leaving, gateway.chassis != active_chassis, preference
 
     if any(not gateway.ready for gateway in usable) and sum(node.ready for node in view.list(CONDITIONED_NODES)) == 1:
         usable = [gateway for gateway in usable if gateway.ready] or usable

@@ -39,7 +39,7 @@ from ovnloom.sdk import (
 from ovnloom.sdk.forwarded import PEERED_VPCS, SUBNETS_BY_BALANCING
 from ovnloom.sdk.names import in_ovn
 from ovnloom.sdk.replies import return_paths
-from ovnloom.sdk.uplinks import VLANS
+from ovnloom.sdk.uplinks import SWITCH_PODS, VLANS
 
 UNMANAGED = f"the label {model.UNMANAGED_ROUTER_LABEL} leaves it to another program; remove the label to let ovnloom manage it"
 
@@ -48,6 +48,7 @@ class VpcPlugin(Plugin):
     name, if_unsupported, config_class = "vpc", FIELDS, VpcConfig
     supported_fields = (f"Node.label {external.GATEWAY_LABEL}",)
     cluster_object = True
+    only_annotated = {SWITCH_PODS: []}  # it only looks them up
     _last_checked: tuple[Vpc | None, str] = None, ""  # with its first error: each Subnet of a new Vpc asks
 
     @hookimpl
@@ -59,7 +60,7 @@ class VpcPlugin(Plugin):
         eip_indexes = {"gateway": lambda eip: [eip.spec.external_subnet or self.cluster.external_subnet] if eip.spec.type == "lsp" else []}
         nodes = replace(CONDITIONED_NODES, indexes={**CONDITIONED_NODES.indexes, **node_indexes})
         eips = replace(OVN_EIPS, indexes=eip_indexes)
-        return [vpcs, PEERED_VPCS, SUBNETS_BY_BALANCING, config_maps, VLANS, PROVIDER_NETWORKS, eips, nodes, IPS]
+        return [vpcs, PEERED_VPCS, SUBNETS_BY_BALANCING, config_maps, VLANS, PROVIDER_NETWORKS, eips, nodes, IPS, SWITCH_PODS]
 
     @hookimpl
     def validate(self, obj: Object, view: View) -> Iterable[str]:

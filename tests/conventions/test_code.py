@@ -38,6 +38,7 @@ def test_imports_are_absolute() -> None:
 
 # Started by name, or there for others' tests.
 STARTED = {
+    "ovnloom.agent.drain",  # by start-ovs.sh
     "ovnloom.sdk.internal.ovn.priorities",
     "ovnloom.plugins.encryption.remove",
     "ovnloom.plugins.interconnect.controller",

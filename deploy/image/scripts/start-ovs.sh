@@ -8,6 +8,7 @@
 # TUNNEL_TYPE, OVN_REMOTE_PROBE_INTERVAL (ms), OVN_REMOTE_OPENFLOW_INTERVAL (s), DISABLE_MODULES_MANAGEMENT, PROBE_PORT
 # POD_UID, POD_GENERATION  which Pod this is, and of which template of its DaemonSet
 # SUCCESSOR_TIMEOUT (s)    how long the switch runs on after SIGTERM, for the next Pod to take over
+# DRAIN_TIMEOUT (s)        how long a new Pod waits for gateways to leave the node
 # HANDOVER_TIMEOUT (s)     how long a new Pod has to become ready, before the old one gets the switch back; up to five times that on a busy node
 # shellcheck disable=SC2317,SC2329  # keeper.sh calls the functions
 [ "${1:-}" = --hands-over ] || exec bash "$0" --hands-over # so that other Pods see it (handover.sh)
@@ -233,6 +234,7 @@ if [ -n "${PROBE_PORT:-}" ]; then
   keep probes &
   probes=$!
 fi
+! is_newest || drain_gateways
 while take_turn; do
   start_daemons || status=${status:-1} stopping=1
   [ -n "$stopping" ] || wait -n "${keeper[@]}"

@@ -5,6 +5,7 @@
 # given it flows. So it starts with flow-restore-wait, and leaves the datapath alone until it has the flows of the one before, or new ones.
 RESTORED=$T/restored # exists when ovn-controller may connect to the switch that runs
 WAIT_BEFORE_CLEAR=1000 # ms in which ovn-controller completes its flows, before it replaces those that work
+BFD_COMES_UP=6 # seconds
 
 # The bridges of physical networks have NICs of the node, often its only one. Addresses move there only while kube-ovn-cni runs, so after a
 # boot the NICs have them. The switch would cut the node off if it took such a NIC now: it forgets these bridges, and kube-ovn-cni makes them anew.
@@ -54,7 +55,22 @@ accept_small_fragments() { # by default, connection tracking in userspace refuse
     log "the switch may drop IPv4 fragments of less than 1200 bytes"
 }
 
+# A new switch takes its BFD sessions for down until they are up again, seconds later, and would drop what it has to send to gateways.
+tunnels() { vsctl --bare --columns=name find Interface "bfd_status:forwarding=$1"; } # tunnels true|false: alive or dead
+trust_tunnels() { # trust_tunnels PID: those that were alive stay so for a moment
+  local name force=(ovs-appctl -T 10 -t "$R/ovs-vswitchd.$1.ctl" bfd/set-forwarding)
+  "${force[@]}" true >/dev/null || return 0
+  for name in $dead_tunnels; do "${force[@]}" "$name" normal >/dev/null; done
+  { nap $BFD_COMES_UP && "${force[@]}" normal >/dev/null; } &
+}
+drain_gateways() { # before the switch is taken from another Pod. Kube-OVN's controller would not move them
+  running ovs-vswitchd >/dev/null && running ovsdb-server >/dev/null && has_table ovnloom && [ -n "$(tunnels true)" ] || return 0
+  choose_certificate
+  interruptible python3 -m ovnloom.agent.drain "$(southbound)" "$(<$C/system-id.conf)" "${DRAIN_TIMEOUT:-90}" "${TLS[@]#*=}" || true
+}
+
 prepare_switch() {
+  live_tunnels=$(tunnels true) dead_tunnels=$(tunnels false)
   rm -f $RESTORED
   give_nics_back || true
   match_northd false || true # it must give this switch flows; on a full disk nothing can be written, and the switch must start
@@ -78,6 +94,7 @@ started_switch() {
     touch $RESTORED
     timeout "$seconds" ./flows.py replaced
   fi
+  [ -z "$live_tunnels" ] || trust_tunnels "$1"
   kill -0 "$1" 2>/dev/null && retry "$1" vsctl "${release[@]}" || return 1
   [ -z "$TUNNEL_NIC" ] || take_addresses "$1"
   [ "$DATAPATH_TYPE" = system ] || accept_small_fragments "$1"

@@ -39,7 +39,7 @@ from tests.plugins.natgateway.objects import (
     written,
 )
 from tests.plugins.vpc.objects import gateway as numbered_node
-from tests.plugins.vpc.objects import manifest, physical
+from tests.plugins.vpc.objects import manifest, physical, switch_pod
 
 MONITOR = "vpc_nat_gw_gw"
 BGP = {"enabled": True, "asn": 65000, "remoteAsn": 65001, "neighbors": ["198.51.100.1"]}
@@ -359,3 +359,12 @@ def test_a_deleted_pod_hands_over_and_its_successor_stands_by(pair: FakeCluster)
     for kind, name in ((EIPS, "out"), (SUBNETS, "wire")):
         pair.delete(kind, name)
     assert not pair.get(EIPS, "out")
+
+
+def test_the_standby_takes_over_before_the_switch_of_the_active_node_restarts(pair: FakeCluster) -> None:
+    ovn_reaches_first(pair, "c1")
+    pair.apply(switch_pod("n1", "old"), switch_pod("n1", "new"))
+    assert active(pair) == "b" and monitored(pair) == ["c2", "c1", "c3"]
+    ovn_reaches_first(pair, "c2")
+    pair.delete(PODS, "ovs-ovn-n1-old", SYSTEM)
+    assert active(pair) == "b"

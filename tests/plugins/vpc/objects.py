@@ -50,3 +50,8 @@ def status(cluster: FakeCluster, name: str) -> Any:
 def message(cluster: FakeCluster, name: str) -> str:
     """Of the condition ``Ready``."""
     return str(status(cluster, name)["conditions"][0]["message"])
+
+
+def switch_pod(node: str, name: str, *, host_network: bool = True) -> Manifest:
+    metadata = {"name": f"ovs-ovn-{node}-{name}", "namespace": "kube-system", "labels": {"app": "ovs"}}
+    return {"apiVersion": "v1", "kind": "Pod", "metadata": metadata, "spec": {"nodeName": node, "hostNetwork": host_network}}

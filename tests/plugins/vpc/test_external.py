@@ -8,7 +8,7 @@ from ovnloom.core.ovn.ops import Update
 from ovnloom.plugins.vpc.model import VPCS
 from ovnloom.sdk import IPS, SUBNETS
 from ovnloom.sdk.testing import FakeCluster, cluster_with
-from tests.plugins.vpc.objects import Manifest, gateway, manifest, message, physical, status, unplugged
+from tests.plugins.vpc.objects import Manifest, gateway, manifest, message, physical, status, switch_pod, unplugged
 
 PORT = "lime-external"
 
@@ -127,6 +127,15 @@ def test_a_node_without_carrier_is_the_last_and_does_not_take_the_port_back(clus
     assert gateways(cluster)[0] == second and "has no carrier" in message(cluster, "lime"), "the port and its rules stay"
     cluster.apply(*(unplugged(number, None) for number in (1, 2, 3)))
     assert gateways(cluster)[0] == second and not message(cluster, "lime")
+
+
+def test_the_port_leaves_a_node_before_its_switch_restarts(cluster: FakeCluster) -> None:
+    cluster.apply(lime(), *(switch_pod(f"n{number}", "old") for number in (1, 2, 3)))
+    first, second, third = gateways(cluster)
+    cluster.apply(switch_pod(f"n{first[1]}", "impostor", host_network=False))
+    assert gateways(cluster) == [first, second, third]
+    cluster.apply(switch_pod(f"n{first[1]}", "new"))
+    assert gateways(cluster) == [second, third, first]
 
 
 def test_senders_outside_learn_the_smallest_mtu_of_its_subnets(cluster: FakeCluster) -> None:
