@@ -136,8 +136,9 @@ class Controller:
                 health.serving(self.options.port, self.unready, self.options.addresses, callers, self.plugin_metrics.text)
             )
             await retry_until_answered("the kinds", lambda: crds.check(self.client, self.kinds))
+            probe = 4.0 if "," in self.options.nb else 10.0  # a Raft leader that is silent for twice as long has been replaced
             session = self._session = Session(
-                "OVN_Northbound", self.options.nb, LOCK, tls=self.options.tls, may_write=self.leader.may_write
+                "OVN_Northbound", self.options.nb, LOCK, tls=self.options.tls, may_write=self.leader.may_write, probe=probe
             )
             session.on_change(self._row_changed)
             session.on_reload(self._replica_reloaded)

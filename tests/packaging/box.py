@@ -38,7 +38,9 @@ class Box:
         words = ["unshare", "-n", "-m", "-p", "--fork", "--kill-child", "bash", "-euc", SETUP, "-", str(root), str(SCRIPTS)]
         self._init = subprocess.Popen(words, stdin=subprocess.DEVNULL)
         self.pid = wait_for(self._first_process)
-        wait_for(lambda: self.succeeds("test", "-e", "/mnt/start-db.sh") and self.run("cat", "/sys/class/net/lo/carrier", check=False) == "1")
+        wait_for(
+            lambda: self.succeeds("test", "-e", "/mnt/start-db.sh") and self.run("cat", "/sys/class/net/lo/carrier", check=False) == "1"
+        )
 
     def _first_process(self) -> str:
         if self._init.poll() is not None:

@@ -125,6 +125,20 @@ def test_a_member_without_its_file_joins_again(cluster: Members, number: int) ->
         assert ("backup" in cluster.box.shell(f"ls /tmp/db{number}")) is (name != "lost"), name
 
 
+def test_a_dead_member_is_replaced_by_a_new_list_of_members(cluster: Members) -> None:
+    cluster.end(3)
+    cluster.numbers = (1, 2, 4)
+    cluster.start(4)
+    cluster.wait_ready(4)
+    assert cluster.servers(4) == ["127.0.0.1", "127.0.0.2", "127.0.0.4"]
+    cluster.end(1)  # two of four would be no majority
+    cluster.nb("ls-add", "two")
+    cluster.numbers = (1, 2, 3)  # a container of the former Pod restarts
+    cluster.start(1)
+    cluster.wait_ready(1)
+    assert cluster.servers(1) == ["127.0.0.1", "127.0.0.2", "127.0.0.4"]
+
+
 def test_the_first_does_not_create_a_cluster_beside_one_without_leader(cluster: Members) -> None:
     cluster.end(1, 3)
     wait_for(lambda: '"connected":false' in cluster.state(2))  # when its own election failed; until then the first would rightly join it

@@ -5,13 +5,14 @@
     probes.py switch|central|interconnect serve PORT    answers the kubelet at http://127.0.0.1:PORT/ready and /live
     probes.py switch started                            blocks until this very Pod runs the node's switch and is ready
 
-Each check for liveness also rotates the daemons' log files.
+Each check for liveness also rotates the daemons' log files. That for the readiness of ovn-central also moves clients off a failed member.
 """
 
 from __future__ import annotations
 
 import json
 import os
+import re
 import signal
 import socket
 import sys
@@ -27,6 +28,10 @@ from flows import MARKER_TABLE, Bridge
 OVS, OVN = "/run/openvswitch", os.environ.get("RUN_DIR", "/run/ovn")
 TIMEOUT = 10.0  # seconds that a daemon has for an answer
 MAX_LOG = 25 << 20  # bytes; one older file is kept
+NORTHD_STARTS = 3  # seconds in which a new ovn-northd connects
+FOLLOWERS: set[str] = set()  # those that this member heard at the last probe, if it leads the southbound database
+IN_CLUSTER = "," in os.environ.get("NODE_IPS", "")
+MIN_ROOM = 1 << 20  # bytes
 MAX_HANDOVER = 600  # seconds
 STARTED_TIMEOUT = 50  # seconds, less than the startup probe's, so that its Event has a reason
 
@@ -128,6 +133,28 @@ def central_live() -> None:
     rotate({f"ovn/{log}": f"{OVN}/{daemon}.ctl" for log, daemon in daemons.items()})
 
 
+def restart(daemon: str) -> None:
+    """Its keeper starts it again."""
+    if call(f"{OVN}/{daemon}.ctl", "version") and (pid := pid_of(OVN, daemon)):
+        with suppress(ProcessLookupError):
+            os.kill(int(pid), signal.SIGKILL)
+
+
+def require_room() -> None:
+    """After a failed write a Raft member never writes again, but still counts as connected. raft.sh starts it when there is room."""
+    folder = Path(os.environ.get("DB_DIR", "/etc/ovn"))
+    if (disk := os.statvfs(folder)).f_bavail * disk.f_frsize >= MIN_ROOM:
+        return
+    try:
+        (folder / ".room-probe").write_bytes(bytes(MIN_ROOM))  # root may have reserved blocks
+    except OSError as error:
+        restart("ovnnb_db")
+        restart("ovnsb_db")
+        raise Unhealthy(f"the databases stay down until their folder has room: {error.strerror}") from None
+    finally:
+        (folder / ".room-probe").unlink(missing_ok=True)
+
+
 def require_served(daemon: str, database: str) -> None:
     """It has once had what the other members had, and is connected to a leader."""
     if not Path(OVN, f"{daemon}.caught-up").exists():
@@ -137,18 +164,62 @@ def require_served(daemon: str, database: str) -> None:
         return
     status = str(call(f"{OVN}/{daemon}.ctl", "cluster/status", database) or "").splitlines()
     # A Raft leader that could not write its file has failed for good, and its clients wait for it. Started anew, it follows another one.
-    if "Status: failed" in status and (pid := pid_of(OVN, daemon)):
-        with suppress(ProcessLookupError):
-            os.kill(int(pid), signal.SIGKILL)
+    # A follower closes the database instead.
+    if "Status: failed" in status or (IN_CLUSTER and database not in str(call(f"{OVN}/{daemon}.ctl", "ovsdb-server/list-dbs") or database)):
+        restart(daemon)
     raise Unhealthy(f"{database} is not connected: {' '.join(line for line in status if line.startswith(('Status', 'Role', 'Leader')))}")
 
 
 def central_ready() -> None:
     """A member is also ready while it waits for the restart of the only one that has the databases."""
-    central_answers()
-    for daemon, database in (("ovnnb_db", "OVN_Northbound"), ("ovnsb_db", "OVN_Southbound")):
+
+    def served(daemon: str, database: str) -> None:
+        require_answer(daemon, f"{OVN}/{daemon}.ctl")
         if not Path(OVN, f"{daemon}.next").exists():
             require_served(daemon, database)
+
+    try:
+        if IN_CLUSTER:
+            require_room()
+        served("ovnsb_db", "OVN_Southbound")
+    except Unhealthy:
+        if IN_CLUSTER:  # the relay would serve nodes its stale copy for another 30 s
+            call(f"{OVN}/nodes.ctl", "ovsdb-server/reconnect")
+        raise
+    central_answers()
+    served("ovnnb_db", "OVN_Northbound")
+    free_northd_lock()
+    hurry_northd()
+
+
+def raft_peers(name: str, database: str) -> tuple[str, set[str]]:
+    """The leader's ID or ``self``, and the members that were heard lately. Heartbeats come three times per election timeout."""
+    status = str(call(f"{OVN}/ovn{name}_db.ctl", "cluster/status", database))
+    if not (found := re.search(r"(?s)Leader: (\w+).*Election timer: (\d+)", status)):
+        return "", set()
+    silences = re.findall(r"(?m)^ +(\w+) .* last msg (\d+) ms", status)
+    return found[1], {"self", *(member for member, silence in silences if int(silence) < 0.7 * int(found[2]))}
+
+
+def free_northd_lock() -> None:
+    """The ovn-northd of a master that has gone silent would keep the southbound lock until its connection times out, after two minutes."""
+    leader, heard = raft_peers("sb", "OVN_Southbound")
+    if leader == "self" and FOLLOWERS - heard and "standby" in str(call(f"{OVN}/ovn-northd.ctl", "status")):
+        call(f"{OVN}/ovnsb_db.ctl", "ovsdb-server/reconnect")
+    FOLLOWERS.clear()
+    FOLLOWERS.update(heard if leader == "self" else ())
+
+
+def hurry_northd() -> None:
+    """After an election it would need up to 20 s to find the leader: it tries one member every 8 s. Restarted, it tries all at once."""
+    control = f"{OVN}/ovn-northd.ctl"
+    for name, database in (("nb", "OVN_Northbound"), ("sb", "OVN_Southbound")):
+        if str(call(control, f"{name}-connection-status")).startswith("not connected"):
+            leader, heard = raft_peers(name, database)
+            with suppress(OSError):
+                if leader in heard and time.time() - Path(control).stat().st_mtime > NORTHD_STARTS:
+                    call(control, "exit")
+            return
 
 
 def interconnect_ready() -> None:

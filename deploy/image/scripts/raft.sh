@@ -100,8 +100,15 @@ broken() { # broken FILE: no server can start with it
   else true; fi
 }
 
+has_room() { # has_room nb|sb: twice what probes.py asks for
+  local status=0
+  head -c 2M /dev/zero 2>/dev/null >"$DB_DIR/.room-$1" || { status=1 && log "$1: waiting until $DB_DIR has room"; }
+  rm -f "$DB_DIR/.room-$1"
+  return $status
+}
 prepare_db() { # prepare_db nb|sb
   local file=$DB_DIR/ovn${1}_db.db
+  ((${#MEMBERS[@]} == 1)) || has_room "$1" || return 1
   rm -f "$RUN_DIR/ovn$1_db.placeholder"
   if [ -e "$file" ] && [ ! -s "$file" ]; then archive "$file" "$file is empty"; fi
   if [ -e "$file" ] && ! ovsdb-tool db-name "$file" >/dev/null 2>&1; then archive "$file" "$file is not a database"; fi
@@ -183,13 +190,18 @@ servers() { # servers nb|sb -> a line for each server of the cluster: ID ADDRESS
   ovs-appctl -T 5 -t "$RUN_DIR/ovn$1_db.ctl" cluster/status "$(schema_of "$1")" |
     sed -En 's/^ +(\w+) \(\w+ at ([^)]+)\) \(self\).*/\1 \2 self/p; t; s/^ +(\w+) \(\w+ at ([^)]+)\).*/\1 \2 other/p'
 }
-# A member that lost its file joins under a new identity; the old one would count towards the majority for ever.
-forget_former_self() { # forget_former_self nb|sb
+is_replaced() { # is_replaced nb|sb RAFT_ADDRESS: it is not in NODE_IPS, and does not answer. One that answers may have a newer list
+  local address=${2#*:}
+  address=${address%:*} address=${address//[][]/}
+  [[ ,$NODE_IPS, != *,$address,* ]] && ! database_of "$1" "$address" >/dev/null
+}
+# These would count towards the majority for ever: a dead member that was replaced, and this one's identity from before it lost its file.
+forget_former_members() { # forget_former_members nb|sb
   ((${#MEMBERS[@]} > 1)) || return 0
   local id address who
   while read -r id address who; do
-    [ "$who" = other ] && is_own_address "$1" "$address" || continue
-    log "$1: removing this member's former identity $id"
+    [ "$who" = other ] && { is_own_address "$1" "$address" || is_replaced "$1" "$address"; } || continue
+    log "$1: removing the former member $id at $address"
     ovs-appctl -T 10 -t "$RUN_DIR/ovn$1_db.ctl" cluster/kick "$(schema_of "$1")" "$id"
   done < <(servers "$1")
 }

@@ -100,7 +100,7 @@ settle() { # settle nb|sb PID: once it serves, trim memory on compaction, catch 
   done
   rm -f "$RUN_DIR/ovn$1_db.next"
   catch_up "$1" "$2" || return 1
-  forget_former_self "$1"
+  forget_former_members "$1"
 }
 nb_options() { # any member may write: a follower passes it on; writing what is there already changes nothing
   local nb=(ovn-nbctl --no-leader-only -t 60 --db="unix:$RUN_DIR/ovnnb_db.sock")

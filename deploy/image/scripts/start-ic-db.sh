@@ -51,7 +51,7 @@ settle() { # settle DATABASE PID: false if its server ended
     ! placeholder_is_done "$1" || { orderly "$@" && return 1; }
     kill -0 "$2" 2>/dev/null || return 1
   done
-  catch_up "$1" "$2" && forget_former_self "$1" && convert_cluster "$1"
+  catch_up "$1" "$2" && forget_former_members "$1" && convert_cluster "$1"
 }
 orderly() { ovs-appctl -T 3 -t "$RUN_DIR/ovn$1_db.ctl" exit >/dev/null 2>&1 || kill -TERM "$2" 2>/dev/null; }
 
