@@ -6,7 +6,7 @@ from __future__ import annotations
 
 import asyncio
 import gc
-from collections.abc import Coroutine, Iterable, Mapping
+from collections.abc import Callable, Coroutine, Iterable, Mapping
 from contextlib import AsyncExitStack
 from dataclasses import dataclass, replace
 from pathlib import Path
@@ -80,6 +80,8 @@ class Options:
 
     *non_primary*: another CNI plugin makes the pods' ``eth0``, and the node's own network is not ours.
 
+    *is_migrated* says by the node's labels whether its new pods get our network.
+
     *findings*: the file in which ``install-cni`` says whether the container runtime can start pods; empty: nobody checks.
     """
 
@@ -97,6 +99,7 @@ class Options:
     left_out: tuple[str, ...] = ()
     non_primary: bool = False
     findings: str = ""
+    is_migrated: Callable[[Mapping[str, str]], bool] = lambda labels: True
 
 
 START_TIMEOUT = 30.0  # seconds that the agent waits at its start for packages, and for kinds that only plugins read
@@ -379,8 +382,17 @@ class Agent:
             self.host.changed()
             log.info("agent.serving", socket=self._options.cni_socket)
             await self.host.changes.wait_until(lambda: not (self.unready() or self._findings.unready or self.check.errors))
+            migrated = self._is_migrated()
             written = await self._offer_network()
             log.info("agent.ready", mtu=self.host.mtu, configuration_written=written)
+            while True:
+                await self.objects.wait_until(lambda: self._is_migrated() != migrated)  # noqa: B023 - awaited here
+                migrated = not migrated
+                log.info("agent.label_changed", migrated=migrated, configuration_written=await self._offer_network())
+
+    def _is_migrated(self) -> bool:
+        node = self.nodes.get("", self._options.node_name)
+        return self._options.is_migrated(node.metadata.labels if node else {})
 
     async def answer(self, request: Request) -> bytes:
         """Handles a request of the container runtime. Raises ``CniError``."""
@@ -406,10 +418,10 @@ class Agent:
         Where another CNI plugin is the first, the list and ``ovn0`` go that an agent has left which was it before.
         """
         folder = Path(self._options.conf_dir)
-        if not self._options.non_primary:
+        if not self._options.non_primary and self._is_migrated():
             return conflist.write(folder, self._options.cni_socket, self._options.conf_priority)
         conflist.remove(folder)
-        if port := self.switch.ports.get(NODE_LINK):
+        if self._options.non_primary and (port := self.switch.ports.get(NODE_LINK)):
             await self.switch.commit([ovs.remove_port(BRIDGE, port.uuid), ovs.next_cfg()])
         return False
 
@@ -459,7 +471,9 @@ async def run(config: Config, **options: Any) -> None:
     plugins, left_out = load_usable(config)
     for message in left_out:
         log.error("plugin.left_out", reason=message)
-    settings = Options(**options, left_out=tuple(left_out), non_primary=config.cluster.non_primary_cni)
+    settings = Options(
+        **options, left_out=tuple(left_out), non_primary=config.cluster.non_primary_cni, is_migrated=config.cluster.is_migrated
+    )
     async with Client.load(settings.kubeconfig) as client:
         jobs = [Agent(plugins, client, settings).run()]
         if len(there) < len(packages.folders()):

@@ -15,7 +15,7 @@ from collections.abc import Iterable, Mapping
 from pathlib import Path
 from typing import Any, Literal, TypeVar
 
-from pydantic import BaseModel, ConfigDict, ValidationError
+from pydantic import BaseModel, ConfigDict, Field, ValidationError
 from pydantic.alias_generators import to_camel
 
 from ovnloom.core.base.documents import BadDocument, documents, read
@@ -56,6 +56,11 @@ class ClusterConfig(Settings):
     tunnel_type: Literal["geneve", "vxlan"] = "geneve"
     tenants: Literal["", "strict", "trusting"] = ""
     non_primary_cni: bool = False
+    migrated_node_label: str = Field(default="", pattern=r"^(([a-z0-9.-]+/)?[A-Za-z0-9]([-A-Za-z0-9_.]*[A-Za-z0-9])?)?$")
+
+    def is_migrated(self, node_labels: Mapping[str, str]) -> bool:
+        """Whether new Pods on a node get their network from ovnloom, and not from the CNI plugin that it replaces."""
+        return not self.migrated_node_label or self.migrated_node_label in node_labels
 
 
 class Config(Settings):

@@ -107,7 +107,9 @@ async def _pod(key: Key, sources: Sources, result: DryRunResult, nb_cfg: int | s
     assert isinstance(pod_there, Pod)
     interfaces = by_interface(pod_there, findings, result.dry_run.engine.ipam)
     cluster = await sources.cluster(nb_cfg, [port_of(live.metadata, interface.provider) for interface in interfaces])
-    return _pod_report(live, findings, interfaces, result, cluster, events, foreign=sources.config.cluster.non_primary_cni)
+    settings, its_node = sources.config.cluster, result.live.get(NODES.resource, {}).get(Key(NODES.resource, "", live.spec.node_name))
+    former = its_node is not None and not findings.lease and not settings.is_migrated(its_node.metadata.labels)
+    return _pod_report(live, findings, interfaces, result, cluster, events, foreign=settings.non_primary_cni or former)
 
 
 def _pod_report(

@@ -158,7 +158,7 @@ class SubnetPlugin(Plugin):
     def address_request(self, obj: Object, view: View) -> Sequence[AddressRequest] | None:
         match obj:
             case Pod():
-                if not obj.spec.node_name or obj.spec.host_network or obj.finished:
+                if not obj.spec.node_name or obj.spec.host_network or obj.finished or self._has_former_network(obj, view):
                     return ()
                 machines.wait_for_kubevirt(obj, view)
                 if message := machines.why_without_ports(obj, view):
@@ -238,6 +238,8 @@ class SubnetPlugin(Plugin):
                 yield f"has {lease.text} of Subnet {lease.subnet} in network {lease.provider}"
             if obj.spec.node_name and not obj.finished and (message := machines.why_without_ports(obj, view)):
                 yield message
+            if obj.spec.node_name and self._has_former_network(obj, view):
+                yield f"has the former network: its node lacks the label {self.cluster.migrated_node_label} (cluster.migratedNodeLabel)"
             if CONFIGURED_BY in obj.metadata.annotations:
                 yield _about_config(obj, view)
         elif isinstance(obj, VirtualMachine | Instance):
@@ -309,6 +311,13 @@ class SubnetPlugin(Plugin):
             yield never(f"annotation {IP_FAMILY}: {message}")
         if ROUTES in pod.metadata.annotations and (message := unreachable(pod, request.subnets, view)):
             yield never(message)
+
+    def _has_former_network(self, pod: Pod, view: View) -> bool:
+        """A pod that has an address keeps it when its node loses the label."""
+        if not self.cluster.migrated_node_label or pod.metadata.annotations.get(ALLOCATED) == "true":
+            return False
+        node = view.get(NODES, pod.spec.node_name)
+        return not (node and self.cluster.is_migrated(node.metadata.labels))
 
     def _requests(self, pod: Pod, view: View) -> Sequence[AddressRequest]:
         """A request for each network of *pod*. Only that of ``eth0`` has to be met: the pod starts without the others, and its author is

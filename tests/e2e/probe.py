@@ -1,4 +1,4 @@
-"""Runs in a pod. ``serve PORT``: echoes TCP. ``hold ADDRESS PORT``: one connection, a number every 10 ms, until a line on stdin.
+"""Runs in a pod. ``serve PORT``: echoes TCP. ``hold ADDRESS PORT [SECONDS]``: one connection, a number every 10 ms, until a line on stdin.
 
 Prints JSON then: how many numbers were sent and came back, and the longest time (seconds) in which none came back.
 ``reconnect ADDRESS PORT``: the same with a new connection for each number, five times a second.
@@ -14,7 +14,7 @@ import struct
 import sys
 import time
 
-INTERVAL = 0.01
+INTERVAL = float(sys.argv[4]) if sys.argv[4:] else 0.01
 NUMBER = struct.Struct("!Q")
 DRAIN = 60.0  # seconds for what is still on its way
 

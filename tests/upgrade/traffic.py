@@ -1,0 +1,97 @@
+"""Pings and TCP connections on many paths at once, and packets that a policy forbids."""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Callable, Iterator, Mapping
+from contextlib import contextmanager
+from dataclasses import dataclass, field
+from functools import partial
+from typing import NamedTuple
+
+from ovnloom.sandbox.command import run
+from tests.e2e.cluster import Cluster, Json, Pod
+from tests.e2e.stream import Stream
+from tests.e2e.test_restart import PROBE, pings
+
+ECHO_PORT, FORBIDDEN_PORT, INTERVAL = 7000, 7001, 0.05
+ECHO = ("python3", "-c", PROBE, "serve", str(ECHO_PORT))
+PING = f"ping -D -n -i {INTERVAL} -W 1 $0 & p=$!; read end; kill -INT $p; wait $p"
+SEND = f"""import select, socket, sys
+link, sent = socket.socket(type=socket.SOCK_DGRAM), 0
+while not select.select([sys.stdin], [], [], 0.005)[0]:
+    sent += link.sendto(b"?", (sys.argv[1], {FORBIDDEN_PORT}))
+print(sent)"""
+RECEIVE = f"""import select, socket, sys, time
+link = socket.socket(type=socket.SOCK_DGRAM)
+link.bind(("", {FORBIDDEN_PORT}))
+print("listening", flush=True)
+while select.select([link, sys.stdin], [], [])[0] == [link]:
+    print(time.strftime("%T"), link.recvfrom(1)[1][0], flush=True)"""
+
+Place = Callable[..., list[str]]  # the command line that runs its arguments there
+
+
+class Path(NamedTuple):
+    source: Place
+    address: str
+    port: int = ECHO_PORT
+    pings: bool = True
+
+
+def inside(cluster: Cluster, pod: Pod) -> Place:
+    obj = cluster.get("pod", pod.name, pod.namespace)
+    return lambda *argv: cluster.exec_argv(obj, argv)
+
+
+@dataclass
+class Traffic:
+    """*forbidden* has a sender and a receiver for each name. *figures* is filled when ``running`` ends."""
+
+    cluster: Cluster
+    paths: Mapping[str, Path]
+    forbidden: Mapping[str, tuple[Pod, Pod]] = field(default_factory=dict)
+    figures: Json = field(default_factory=dict)
+
+    def await_paths(self) -> None:
+        """Returns when each path takes a new connection."""
+
+        def connects(path: Path) -> bool:
+            return run(path.source("python3", "-c", f"import socket; socket.create_connection({path.address, path.port}, 2)")) == ""
+
+        for name, path in self.paths.items():
+            self.cluster.eventually(partial(connects, path), name)
+
+    @contextmanager
+    def running(self) -> Iterator[None]:
+        """Fails if a connection breaks or a forbidden packet arrives."""
+        self.await_paths()
+        streams: dict[tuple[str, str], Stream] = {}
+        try:
+            for name, (sender, receiver) in self.forbidden.items():
+                streams[name, "arrived"] = Stream(inside(self.cluster, receiver)("python3", "-c", RECEIVE))
+                assert streams[name, "arrived"].next_line() == "listening\n"
+                streams[name, "sent"] = Stream(inside(self.cluster, sender)("python3", "-c", SEND, receiver.addresses["4"]))
+            for name, path in self.paths.items():
+                streams[name, "tcp"] = Stream(path.source("python3", "-c", PROBE, "hold", path.address, str(path.port), str(INTERVAL)))
+                assert streams[name, "tcp"].next_line() == "held\n"
+                if path.pings:
+                    streams[name, "ping"] = Stream(path.source("sh", "-c", PING, path.address))
+            yield
+            self.await_paths()
+        finally:
+            self.figures = {}
+            for (name, kind), stream in reversed(streams.items()):
+                self.figures.setdefault(name, {})[kind] = _figure(kind, stream.end())
+            print("\n".join(f"{name}: {json.dumps(figure)}" for name, figure in self.figures.items()))
+        assert not {name: self.figures[name] for name in self.forbidden if self.figures[name]["arrived"] or not self.figures[name]["sent"]}
+        connections = {name: self.figures[name]["tcp"] for name in self.paths}
+        assert not {name: tcp for name, tcp in connections.items() if "error" in tcp or tcp["sent"] != tcp["came"]}
+
+
+def _figure(kind: str, output: str) -> object:
+    if kind == "ping":
+        return pings(output) if "icmp_seq" in output else {"error": output[-200:]}
+    if kind == "arrived":
+        return sorted(set(output.splitlines()))
+    return {"error": output.splitlines()[-1]} if "Traceback" in output else json.loads(output)
