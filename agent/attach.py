@@ -184,6 +184,7 @@ class Attaching:
         progress.waiting_for = "the node's own network (see the agent's /readyz)"
         await self._host.changes.wait_for(lambda: self._host.mtu or None)
         await self._switch.changes.wait_until(lambda: self._switch.connected and BRIDGE in self._switch.bridges)
+        await self._networks.restore_connections(attachment.pod, namespace)
         async with Undo() as undo:
             if CONFIGURED_BY in attachment.pod.metadata.annotations:
                 pod_interface = await self._attach_configured(request, attachment, namespace, progress, undo)

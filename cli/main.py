@@ -475,6 +475,14 @@ def plugins_command(context: typer.Context) -> None:
     plugins(context.args, prog_name="ovnloom plugins")
 
 
+@app.command("migrate", context_settings=PASS_ON, add_help_option=False)
+def migrate_command(context: typer.Context) -> None:
+    """Replaces a running Kube-OVN by ovnloom, or goes back."""
+    from ovnloom.cli.migrate.command import app as migrate
+
+    migrate(context.args, prog_name="ovnloom migrate")
+
+
 def installed_crds() -> Iterator[str]:
     """Those of a plugin that cannot be imported are left out, and standard error says so."""
     from importlib.metadata import entry_points

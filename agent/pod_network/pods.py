@@ -15,6 +15,7 @@ import structlog
 
 from ovnloom.agent import ovs
 from ovnloom.agent.attachment import MADE_WITH
+from ovnloom.agent.pod_network import connections
 from ovnloom.agent.pod_network.configs import PodConfigs
 from ovnloom.agent.pod_network.desired import DesiredState
 from ovnloom.agent.pod_network.reconciler import Reconciler
@@ -26,6 +27,7 @@ from ovnloom.core.kube.pod_config import PodConfig, PodConfigSpec, PodConfigStat
 from ovnloom.core.kube.resource import Key, key_of
 from ovnloom.core.reading.readers import ReadKey
 from ovnloom.core.reading.view import View
+from ovnloom.sdk.internal.kernel import netns
 
 log = structlog.get_logger()
 
@@ -88,6 +90,17 @@ class PodNetworks:
         finally:
             self._running = False
             await asyncio.gather(*(managed.reconciler.stop() for managed in self._managed.values()), return_exceptions=True)
+
+    async def restore_connections(self, pod: Pod, namespace: int) -> None:
+        """For ADD, if connections were saved for *pod* (``connections.py``). It starts also without them."""
+        saved = self._undo_logs.with_name("connections") / f"{pod.metadata.namespace}.{pod.metadata.labels.get('app', '')}"
+        if saved.exists():
+            try:
+                text = saved.read_text()
+                refused = await netns.inside(namespace, lambda: connections.restore(text))
+                log.info("pod.connections_restored", pod=pod.metadata.name, saved=len(text.split()), refused=refused)
+            except (OSError, ValueError) as error:
+                log.warning("pod.connections_lost", pod=pod.metadata.name, reason=str(error))
 
     async def apply(self, pod: Pod, path: str, port: str) -> str:
         """For ADD of *port*: returns when the namespace at *path* is as wanted, or else why it is not."""

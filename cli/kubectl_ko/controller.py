@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import re
+import shutil
 import subprocess
 import sys
 from collections.abc import Sequence
@@ -83,3 +84,12 @@ def contents(file: str) -> list[bytes]:
         return [each.read_bytes() for each in files]
     except OSError as error:
         raise CommandError(f"{error.filename or file}: {error.strerror}") from None
+
+
+def migrate(cluster: Cluster, words: list[str]) -> NoReturn:
+    """No Pod of ovnloom runs before a takeover, so this verb needs the program on this machine."""
+    if not shutil.which("ovnloom"):
+        raise CommandError(
+            "this verb needs the program ovnloom here: pipx install ovnloom-VERSION-py3-none-any.whl, from the release files"
+        )
+    replace_process(["ovnloom", "migrate", *cluster.options, f"--namespace={cluster.namespace}", *words])

@@ -13,7 +13,7 @@ from typing import NamedTuple
 
 from ovnloom.cli.kubectl_ko.cluster import Cluster
 from ovnloom.cli.kubectl_ko.completion import NO_FILES, completions
-from ovnloom.cli.kubectl_ko.controller import ovnloom, plan, verify
+from ovnloom.cli.kubectl_ko.controller import migrate, ovnloom, plan, verify
 from ovnloom.cli.kubectl_ko.database import icnbctl, icsbctl, nbctl, sbctl
 from ovnloom.cli.kubectl_ko.database_verbs import nb, sb
 from ovnloom.cli.kubectl_ko.diagnose import diagnose
@@ -60,6 +60,7 @@ VERBS = {
     "rebuild": from_ovnloom("rebuild", "", "makes the northbound database what the Kubernetes API says"),
     "approve": from_ovnloom("approve", "DIGEST", "lets the controller delete rows that it held back"),
     "reload": Verb(reload, "", "replaces all pods of the network, part after part"),
+    "migrate": Verb(migrate, "check|start|status|rollback", "from a running Kube-OVN to ovnloom, and back", own_help=False),
     "nbctl": Verb(nbctl, "ARGS…", "ovn-nbctl at the leader of the northbound database"),
     "sbctl": Verb(sbctl, "ARGS…", "ovn-sbctl at the leader of the southbound database"),
     "icnbctl": Verb(icnbctl, "ARGS…", "ovn-ic-nbctl, where clusters are connected"),

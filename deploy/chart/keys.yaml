@@ -52,6 +52,7 @@ global:
     natgateway: *one-image
 image: ours
 tenants: ours
+migration: ours
 config: ours
 packages: ours
 manifests: ours

@@ -178,5 +178,7 @@ validatingWebhook:
 cleanup:
   enabled: true  # remove bridges, rules, databases and the CNI configuration from each node after `helm uninstall`; always: also in the output of `helm template`
 
+migration: false  # `kubectl ko migrate` sets it to render the chart while Kube-OVN runs; leave it
+
 dev:
   source: ""  # for development: a folder on every node with core/, plugins/, …, used instead of the code in the image

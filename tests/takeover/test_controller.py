@@ -28,7 +28,7 @@ BUILT_IN = re.compile(r"default|kubernetes|kube-(system|public|node-lease|apiser
 
 def path_of(obj: Json, plurals: dict[str, str]) -> str:
     version, kind, namespace = obj["apiVersion"], obj["kind"], obj["metadata"].get("namespace")
-    plural = plurals.get(kind) or f"{kind.lower()}s".replace("policys", "policies")
+    plural = plurals.get(kind) or re.sub("y$", "ie", kind.lower()) + "s"
     return f"/{'apis' if '/' in version else 'api'}/{version}{f'/namespaces/{namespace}' if namespace else ''}/{plural}"
 
 

@@ -1,6 +1,6 @@
 {{/* What is wrong with the values, all of it at once, in the words of Helm's own check of the schema. */}}
 {{- define "ovnloom.check" -}}
-{{- include "ovnloom.refuseKubeOvn" . -}}
+{{- if not .Values.migration }}{{ include "ovnloom.refuseKubeOvn" . }}{{ end -}}
 {{- $found := dict "wrong" list "idle" list -}}
 {{- include "ovnloom.checkKeys" (dict "keys" (.Files.Get "keys.yaml" | fromYaml) "values" .Values "at" "" "found" $found "root" .) -}}
 {{- include "ovnloom.checkImage" (dict "root" . "found" $found) -}}
@@ -29,7 +29,7 @@
 {{- range list (list "DaemonSet" "ovs-ovn") (list "Deployment" "ovn-central") -}}
 {{- range dig "spec" "template" "spec" "volumes" list (lookup "apps/v1" (first .) $.Values.namespace (last .) | default dict) -}}
 {{- if eq .name "host-run-ovn" -}}
-{{- fail "this cluster runs Kube-OVN, which Helm alone cannot replace. Nothing was changed; see docs/from-kube-ovn.md" -}}
+{{- fail "this cluster runs Kube-OVN, which Helm alone cannot replace. Nothing was changed; run `kubectl ko migrate check` (docs/takeover.md)" -}}
 {{- end -}}
 {{- end -}}
 {{- end -}}

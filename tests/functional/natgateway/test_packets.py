@@ -11,6 +11,7 @@ from select import select
 
 import pytest
 
+from ovnloom.agent.pod_network import connections
 from ovnloom.plugins.natgateway.rules import DNAT_RULES
 from ovnloom.sdk.testing import FakeCluster
 from tests.agent.node import need_node
@@ -57,9 +58,10 @@ class Lab:
         self.outside.run(f"ip link add eth0 address 02:00:00:00:00:01 type bridge; {_up('eth0', OUTSIDE, 1, SERVER)}")
         self.start_pod()
 
-    def start_pod(self) -> None:
+    def start_pod(self, copied_connections: str = "") -> None:
         """Its MAC address in the Vpc is always the same, as OVN would see to. That outside is a new one."""
         self.pod = Host(self._stack)
+        assert self.pod.inside(lambda: connections.restore(copied_connections)) == 0
         self.pod.run(
             f"ip link set lo up; ip link add eth0 address 02:00:00:00:00:02 type veth peer name pod netns {self.vpc.name}; "
             f"ip link add net1 type veth peer name pod netns {self.outside.name}; {_up('eth0', INSIDE, 254)}; {_up('net1', OUTSIDE, 2)}"
@@ -240,3 +242,23 @@ def test_a_connection_of_a_fip_survives_a_failover_and_the_failback(lab: Lab, fa
     for host in (lab.vpc, lab.outside):
         host.run("ip link set first name pod; ip link set pod master eth0 up; ip neighbour flush all")
     talk(2)
+
+
+@both_families
+def test_copied_connections_keep_their_translations(lab: Lab, family: int) -> None:
+    """Kube-OVN chooses external ports at random, and a shared port may lead to any of its targets."""
+    server, client, ip = f"{OUTSIDE[family]}{SERVER}", f"{INSIDE[family]}{PLAIN}", "ip6" if family == 6 else "ip"
+    external, target = (f"[{address}]" if family == 6 else address for address in (f"{OUTSIDE[family]}{WIDE_EIP}", client))
+    lab.pod.run(
+        f"nft 'table {ip} former {{ chain out {{ type nat hook postrouting priority 50; tcp dport 9200 snat to {external}:7777; }}; "
+        f"chain in {{ type nat hook prerouting priority -170; tcp dport 9201 dnat to {target}:9202; }}; }}'"
+    )
+    outgoing = connection(lab, client, (server, 9200), (server, 9200))
+    incoming = connection(lab, server, (f"{OUTSIDE[family]}{WIDE_EIP}", 9201), (client, 9202))
+    copied = lab.pod.inside(connections.dump)
+    lab.pod.run("ip link delete net1; ip link delete eth0")
+    lab.start_pod(copied)
+    lab.outside.run("ip neighbour flush all")
+    for sender, receiver in (outgoing[::-1], outgoing, incoming[::-1], incoming):
+        sender.sendall(b"!")
+        assert receiver.recv(1) == b"!"

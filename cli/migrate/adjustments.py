@@ -1,0 +1,39 @@
+"""Custom resources that mean something else to ovnloom than to Kube-OVN."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+
+from ovnloom.cli.migrate.objects import Json
+from ovnloom.core.kube.kinds import IPS, VPCS
+from ovnloom.core.kube.names import ANNOTATION, CHASSIS, RESERVED_LABEL
+from ovnloom.core.ovn.replica import Replica
+from ovnloom.sdk.routes import ONLY_EXTRA
+
+DNAT_RULES, FIPS = "ovn-dnat-rules.kubeovn.io", "ovn-fips.kubeovn.io"
+PATCHED = (VPCS.resource, IPS.resource)
+RESOURCES = {*PATCHED, FIPS}
+GATEWAY_LABEL = ANNOTATION + "external-gw"
+
+
+def unlabelled_gateways(nodes: Sequence[Json], replica: Replica) -> list[str]:
+    """The nodes that need the label back. Kube-OVN's controller clears it when it restarts, but its router ports keep their gateways."""
+    if any(node["metadata"].get("labels", {}).get(GATEWAY_LABEL) == "true" for node in nodes):
+        return []
+    chassis = {row["chassis_name"] for row in replica.table("Gateway_Chassis").values() if row.is_inherited}
+    return [node["metadata"]["name"] for node in nodes if node["metadata"].get("annotations", {}).get(CHASSIS) in chassis]
+
+
+def patch(resource: str, obj: Json) -> Json:
+    """The merge patch with which *obj* keeps its meaning; empty if it needs none."""
+    metadata = obj["metadata"]
+    if resource == VPCS.resource and obj["spec"].get("extraExternalSubnets") and ONLY_EXTRA not in metadata.get("annotations", ()):
+        return {"metadata": {"annotations": {ONLY_EXTRA: "true"}}}
+    if resource == IPS.resource and RESERVED_LABEL not in metadata.get("labels", ()):  # 1.12 wrote no label, and reserved no address
+        return {"metadata": {"labels": {RESERVED_LABEL: "false"}}}
+    return {}
+
+
+def differences(resource: str, obj: Json) -> Iterator[str]:
+    if resource == FIPS and not obj["spec"].get("type"):
+        yield "its traffic moves from the Pod's node to the gateway node; set spec.type to distributed to keep it there"

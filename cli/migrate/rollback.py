@@ -1,0 +1,143 @@
+"""``migrate rollback``: the steps of a takeover in reverse order, from wherever it stands."""
+
+from __future__ import annotations
+
+import json
+import time
+
+from ovnloom.cli.migrate import northbound, objects, state
+from ovnloom.cli.migrate.chart import MANAGED_BY, RELEASE, RELEASE_NAME
+from ovnloom.cli.migrate.gateways import replace_gateways
+from ovnloom.cli.migrate.objects import AGENT, CENTRAL, CONTROLLER, CRD, SWITCH, Json
+from ovnloom.cli.migrate.start import HIDDEN, set_release_owner
+from ovnloom.cli.migrate.state import PARKED_APP, SWITCH_APP, Saved
+from ovnloom.cli.migrate.steps import Steps
+from ovnloom.core.kube.kinds import IPS
+from ovnloom.sdk.names import MACHINE_PODS, OWNER_UID
+
+ADMISSION = ("ValidatingAdmissionPolicyBinding", "ValidatingAdmissionPolicy")
+OUR_KINDS = (*objects.WORKLOADS, *objects.RBAC, "Service", "ConfigMap", "Secret", "PodDisruptionBudget")
+POD_TYPES = ("", "StatefulSet", "VirtualMachine")  # in the IP objects of Kube-OVN
+# Without its digests Kube-OVN writes a group's ACLs again. By its lack of conditions the next takeover knows an EIP as Kube-OVN's.
+STATUS_RESETS: dict[str, Json] = {"SecurityGroup": {"ingressMd5": "", "egressMd5": ""}, "IptablesEIP": {"conditions": None}}
+KEPT_SECRET = "kube-ovn-tls"
+QUIET = 10  # seconds without a change of the northbound database, after which Kube-OVN's controller counts as done
+NORTHD = ("ovs-appctl", "-t", "/run/ovn/ovn-northd.ctl")
+ACCEPT_ANY_NORTHD = ("ovs-vsctl", "set", "Open_vSwitch", ".", "external_ids:ovn-match-northd-version=false")  # or the node would freeze
+UNMARK_BRIDGE = ("ovs-vsctl", "remove", "Bridge", "br-int", "external_ids", "vendor")  # Kube-OVN's agent would take it for an underlay's
+# In our ovs-ovn, when Kube-OVN's agent runs. Without their notes the bridges keep their NICs when this Pod ends.
+LEAVE_NODE = """
+rm -rf /run/openvswitch/uplinks /run/openvswitch/pod-ports /run/openvswitch/pod-networks
+for bridge in $(ovs-vsctl list-br); do ovs-vsctl remove Bridge "$bridge" external_ids ovnloom-network; done
+ovs-vsctl --format=csv --no-headings --data=bare --columns=name,external_ids find Interface type=internal |
+  grep 'iface-id=[^ ]*@' | cut -d, -f1 | xargs -r -n1 ovs-vsctl del-port
+! nft list table inet ovnloom >/dev/null 2>&1 || nft delete table inet ovnloom"""
+
+
+def roll_back(steps: Steps, saved: Saved) -> None:
+    cluster = steps.cluster
+    steps.say("accounts and admission policies")
+    objects.delete(cluster, [*state.releases(cluster), *_ours(steps, *ADMISSION)])
+    rbac = objects.of_kinds(saved.installation, *objects.RBAC)
+    objects.apply(cluster, list(objects.with_rules_of(rbac, list(objects.existing(cluster, rbac).values()))))
+    steps.say("controller")
+    _restore_controller(steps)
+    steps.say("databases")
+    for pod in filter(lambda pod: pod.ready, steps.others("", SWITCH_APP)):
+        cluster.exec(pod, *ACCEPT_ANY_NORTHD)
+    steps.replace_databases()
+    steps.replace("DaemonSet", SWITCH)
+    steps.replace("DaemonSet", AGENT)
+    replace_gateways(steps)  # while our agents run: they made the interfaces of these Pods
+    nodes = state.nodes(cluster)
+    for number, (node, whose) in enumerate(nodes.items(), 1):
+        if whose != state.THEIRS:
+            steps.say(f"node {node} ({number} of {len(nodes)})")
+            _restore_node(steps, node)
+    steps.say("other parts")
+    main = {(kind, name) for kind in objects.WORKLOADS for name in objects.MAIN_PARTS}
+    theirs = {objects.identity(obj) for obj in saved.installation} | {("Secret", KEPT_SECRET)}
+    ours = [obj for obj in _ours(steps, *OUR_KINDS) if objects.identity(obj) not in main]
+    objects.delete(cluster, [obj for obj in ours if objects.identity(obj) not in theirs or obj["kind"] in objects.WORKLOADS])
+    objects.apply(cluster, saved.installation)
+    set_release_owner(cluster, saved, HIDDEN, "helm")
+    objects.delete(cluster, [state.secret(cluster)])
+
+
+def _ours(steps: Steps, *kinds: str) -> list[Json]:
+    found = steps.cluster.objects(",".join(kinds), "-A", "-l", f"{MANAGED_BY}=Helm")
+    return [obj for obj in found if obj["metadata"].get("annotations", {}).get(RELEASE_NAME) == RELEASE]
+
+
+def _restore_controller(steps: Steps) -> None:
+    """Kube-OVN's controller needs many transactions to write its rows. Meanwhile ovn-northd is paused, so the nodes keep our flows."""
+    cluster = steps.cluster
+    if not steps.has_target("Deployment", CONTROLLER):
+        steps.stop_controller()
+        _tell_northd(steps, "pause")
+        copy = northbound.read(cluster)
+        northbound.write(cluster, copy, northbound.for_kube_ovn(copy.replica, steps.dnat_rules()))
+        _restore_resources(steps)
+        objects.apply(cluster, objects.of_kinds(steps.target, "ConfigMap"))
+        steps.replace("Deployment", CONTROLLER)
+    steps.await_rollout(CONTROLLER)
+    steps.wait(lambda: _is_quiet(steps), f"{CONTROLLER} to write its rows")
+    _tell_northd(steps, "resume", only_kube_ovn=True)
+
+
+def _tell_northd(steps: Steps, command: str, *, only_kube_ovn: bool = False) -> None:
+    """Ours stays paused: Kube-OVN's rows need its own."""
+    for pod in steps.cluster.pods(f"app={CENTRAL}"):
+        if objects.is_kube_ovn(pod.object):
+            steps.cluster.exec(pod, "ovn-appctl", "-t", "ovn-northd", command)
+        elif not only_kube_ovn:
+            steps.cluster.exec(pod, *NORTHD, command)
+
+
+def _is_quiet(steps: Steps) -> bool:
+    """New Pods may come all the time, so only what the controller writes at its start counts."""
+
+    def written() -> set[str]:
+        tables = ("ACL", "Load_Balancer", "Logical_Router_Policy", "Logical_Router_Static_Route", "Port_Group")
+        return {row.uuid for row in northbound.rows(northbound.read(steps.cluster).replica) if row.table in tables and row.is_inherited}
+
+    before = written()
+    time.sleep(QUIET)
+    return bool(before) and written() == before
+
+
+def _restore_resources(steps: Steps) -> None:
+    """Deletes the custom resources that only ovnloom makes, and removes its traces from others."""
+    cluster = steps.cluster
+    kinds = [name for name in cluster.kubectl("get", CRD, "-o", "name").split() if name.endswith((".kubeovn.io", ".ovnloom.io"))]
+    found = cluster.objects(",".join(name.partition("/")[2] for name in kinds), "-A")
+    for obj in filter(is_only_ours, found):
+        if obj["metadata"].get("finalizers"):
+            cluster.kubectl("patch", "-f", "-", "--type=merge", "-p", '{"metadata": {"finalizers": null}}', stdin=json.dumps(obj))
+    objects.delete(cluster, list(filter(is_only_ours, found)))
+    # Kube-OVN gives an IP object to the next Pod of its name, and our agents would wait for the owner to change.
+    cluster.kubectl("annotate", IPS.resource, "--all", f"{OWNER_UID}-", f"{MACHINE_PODS}-")
+    for obj in objects.of_kinds(found, *STATUS_RESETS):
+        patch = json.dumps({"status": STATUS_RESETS[obj["kind"]]})
+        cluster.kubectl("patch", "-f", "-", "--subresource=status", "--type=merge", "-p", patch, stdin=json.dumps(obj))
+
+
+def is_only_ours(obj: Json) -> bool:
+    """PodConfigs, the rules that we make of the annotations of Pods, and the IP objects of OvnEips, Vips and router ports."""
+    metadata = obj["metadata"]
+    if obj["kind"] == "IP":
+        of_router = any(owner["kind"] == "Vpc" for owner in metadata.get("ownerReferences", ()))
+        return of_router or obj["spec"].get("podType", "") not in POD_TYPES
+    kind: str = obj["kind"]
+    return kind == "PodConfig" or (kind.startswith("Ovn") and metadata["name"].startswith("pods-"))
+
+
+def _restore_node(steps: Steps, node: str) -> None:
+    ours = [pod for pod in steps.others(node, SWITCH_APP) if pod.ready]
+    for pod in ours:
+        steps.cluster.exec(pod, *UNMARK_BRIDGE)
+    steps.replace_pod(node, AGENT)
+    for pod in ours:
+        steps.cluster.exec(pod, "sh", "-c", LEAVE_NODE)
+    objects.delete(steps.cluster, [pod.object for pod in state.pods(steps.cluster, PARKED_APP, node=node)])
+    steps.replace_pod(node, SWITCH_APP)
