@@ -226,16 +226,19 @@ class PluginSet:
 
     def _read_kinds(self) -> tuple[list[Kind[Any]], dict[str, dict[str, type[Object]]]]:
         named, structs, problems = list[Kind[Any]](), dict[str, dict[str, type[Object]]](), list[str]()
+        last: list[Kind[Any]] = []
         for plugin, kinds, error in self.fan_out("resource_kinds") if "resource_kinds" in self._calls else ():
             if error:
                 problems.append(f"plugins: {plugin.name}: resource_kinds failed: {type(error).__name__}: {error}")
-            named += kinds or ()
+            for kind in kinds or ():  # the order of rendering is up to the plugins that render a kind
+                only_read = any(other.resource == kind.resource and not keys for other, keys in plugin.only_annotated.items())
+                (last if only_read else named).append(kind)
             # A plugin may list a kind that it defines again, for a helper's struct. Its hooks get its own.
             structs[plugin.name] = {kind.resource: kind.struct for kind in sorted(kinds or (), key=lambda kind: bool(kind.crd))}
         if problems:
             raise ConfigError(problems)
         try:
-            return merge_kinds(named), structs
+            return merge_kinds([*named, *last]), structs
         except ValueError as error:
             raise ConfigError([f"plugins: {error}"]) from error
 
