@@ -3,7 +3,7 @@
 from prometheus_client import Metric
 from prometheus_client.core import CounterMetricFamily, GaugeMetricFamily
 
-from ovnloom.core.base.errors import ConfigError, Invalid, Level, NotYet, Problem, Retry, Warn, Wrong, shown
+from ovnloom.core.base.errors import ConfigError, Invalid, Level, NotYet, Problem, Retry, Warn, Wrong, non_blocking, shown
 from ovnloom.core.base.limits import Limit, register_limit
 from ovnloom.core.base.renamed import keep_older_names
 from ovnloom.core.config import ClusterConfig, Settings
@@ -57,7 +57,7 @@ from ovnloom.core.kube.kinds import (
 from ovnloom.core.kube.pod_config import POD_CONFIGS, PodConfig
 from ovnloom.core.kube.resource import Fields, Key, Kind, Metadata, Object, Status, key_of, kind_id, older_first
 from ovnloom.core.kube.schema import READY, Conditions, Crd, LabelSelector
-from ovnloom.core.kube.status import IN_PART, condition
+from ovnloom.core.kube.status import IN_PART, condition, replacing
 from ovnloom.core.ovn.keys import ParentColumn, RowKey, Value
 from ovnloom.core.ovn.schema import ParentTable, Table
 from ovnloom.core.plugin_host.unsupported import IGNORE, REFUSE, SUPPORTED, FieldRule, FieldRules, UnsupportedFields
@@ -178,11 +178,13 @@ __all__ = [
     "kind_id",
     "last_valid_spec",
     "match_problems",
+    "non_blocking",
     "older_first",
     "pod_config",
     "readable",
     "recorded_ip_object",
     "register_limit",
+    "replacing",
     "reserve_priority",
     "shown",
     "why_no_pod_config",

@@ -6,11 +6,11 @@ from collections.abc import Callable, Iterable
 from contextlib import suppress
 from typing import Any, TypeVar
 
-from ovnloom.core.base.errors import Invalid, Problem
+from ovnloom.core.base.errors import Invalid, Problem, non_blocking
 from ovnloom.core.kube.resource import Key, Kind, Object, older_first
 from ovnloom.core.reading.view import View
 
-__all__ = ["Conflict", "claim_holder", "or_last_valid", "report"]
+__all__ = ["Conflict", "claim_holder", "or_last_valid", "problem_of", "report"]
 
 T = TypeVar("T")
 R = TypeVar("R", bound=Object)
@@ -51,8 +51,13 @@ def _identity(rule: Object) -> tuple[type, str, str]:
     return type(rule), rule.metadata.namespace, rule.metadata.name
 
 
-def report(view: View, kind: Kind[Any], rule: Object, error: Invalid) -> None:
-    """Emits an Event for *rule*, and for the holder if *error* is a ``Conflict``."""
-    view.warn(Problem.of(error, kind.invalid_reason))
+def problem_of(view: View, kind: Kind[Any], rule: Object, error: Invalid) -> Problem:
+    """For ``validate``: *error* as a ``non_blocking`` problem. If it is a ``Conflict``, the holder gets an Event too."""
     if isinstance(error, Conflict):
         view.warn(f"{kind.kind} {rule.metadata.name} conflicts with this rule: {error}", error.reason, about=error.holder)
+    return non_blocking(error, kind.invalid_reason)
+
+
+def report(view: View, kind: Kind[Any], rule: Object, error: Invalid) -> None:
+    """Emits the Events of ``problem_of`` from ``desired_state``. The webhook does not see them."""
+    view.warn(problem_of(view, kind, rule, error))

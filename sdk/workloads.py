@@ -18,18 +18,21 @@ from ovnloom.core.kube.resource import Fields, Key, Kind, Object
 from ovnloom.core.ovn.keys import RowKey
 from ovnloom.core.reading.view import View
 from ovnloom.sdk.controller import AddressLease
+from ovnloom.sdk.internal.pod_fields import Toleration, pod_field_errors
 from ovnloom.sdk.names import COREFILE, COREFILE_DIGEST, FRR_CONFIG, VNI
 
 __all__ = [
     "DEPLOYMENTS",
     "TEMPLATE_HASH",
     "Deployment",
+    "Toleration",
     "Workload",
     "container_security",
     "filter_note",
     "filtered_by",
     "owned",
     "owner_reference",
+    "pod_field_errors",
     "rolling_update",
     "same_node",
     "unprivileged_pod",

@@ -40,7 +40,7 @@ class Problem(str):
     A plain ``str`` is an ``ERROR``, but a ``WARNING`` in ``admission_warnings``. String operations return a plain ``str``.
     """
 
-    level, reason = Level.ERROR, ""
+    level, reason, blocks = Level.ERROR, "", True
 
     def __new__(cls, message: object = "", level: Level | None = None, reason: str = "") -> Self:
         problem = super().__new__(cls, message)
@@ -52,7 +52,22 @@ class Problem(str):
         """*found* as a ``Problem``. *reason* and *level* count where it has none of its own."""
         if isinstance(found, Invalid):
             return Problem.of(found.message, reason if found.reason == "Invalid" else found.reason, level)
-        return Problem(found, found.level, found.reason or reason) if isinstance(found, Problem) else Problem(found, level, reason)
+        if not isinstance(found, Problem):
+            return Problem(found, level, reason)
+        problem = Problem(found, found.level, found.reason or reason)
+        problem.blocks = found.blocks
+        return problem
+
+
+def non_blocking(found: str | Invalid, reason: str = "") -> Problem:
+    """For ``validate``: an error that is reported and refused like any other, but after which the other hooks are still called.
+
+    Core freezes the rows of an invalid object. A gateway must fail over even then, so its plugin renders the ``last_valid_spec``. If there
+    is none and ``desired_state`` returns nothing, the error blocks after all, and whatever exists stays.
+    """
+    problem = Problem.of(found, reason)
+    problem.blocks = False
+    return problem
 
 
 class Warn(Problem):

@@ -247,27 +247,28 @@ class Rendering:
             self.incomplete.add(key, obj.metadata.uid, self.plugins.called_for("desired_state", obj) | {SELECTOR_SETS_PLUGIN})
         self.ignored_fields.report(key, self.report)
         try:
-            skipped_plugins = self._validate(key, obj, view)
+            non_blocking: dict[str, list[str]] = {}
+            skipped_plugins = self._validate(key, obj, view, non_blocking)
             if skipped_plugins is not None and self._assign_addresses(key, obj, view):
                 if first_rendering and key.resource == SUBNETS.resource:  # it may want an address of the block that it is about to add
                     self.marks.readers.record(key, view.reads)
-                self._ask_desired_state(key, obj, view, skipped_plugins)
+                self._ask_desired_state(key, obj, view, skipped_plugins, non_blocking)
             self.report.add_warnings(key, view)
         finally:
             self.marks.readers.record(key, view.reads)
             self._publisher.status_due(key)
 
-    def _validate(self, key: Key, obj: Object, view: View) -> frozenset[str] | None:
+    def _validate(self, key: Key, obj: Object, view: View, non_blocking: dict[str, list[str]]) -> frozenset[str] | None:
         """Calls ``validate``. Returns ``None`` if *obj* is not rendered now: it is invalid, or a plugin that it needs fails. Its good state
         stays.
 
         Otherwise returns the plugins without which *obj* is rendered: those that fail, and their dependents. What is being deleted is not
-        validated.
+        validated. *non_blocking* gets, by plugin, the errors that do not stop the rendering.
         """
         if obj.metadata.deletion_timestamp:
             self.errors.pop(key, None)
             return frozenset()
-        errors: list[str] = []
+        errors, reason = list[str](), self._invalid_reasons.get(key.resource, "Invalid")
         skipped_plugins = frozenset[str]()
         for outcome in self.hook_calls.call("validate", key, obj, view):
             if outcome.error:
@@ -277,17 +278,20 @@ class Rendering:
                     return None
                 skipped_plugins |= failed
             for message in outcome.result or ():
-                if Problem.of(message).level is Level.WARNING:
+                if (problem := Problem.of(message)).level is Level.WARNING:
                     view.warn(message)
-                else:
+                elif problem.blocks:
                     errors.append(message)
+                else:
+                    view.warn(message, reason)
+                    non_blocking.setdefault(outcome.plugin.name, []).append(message)
         if not errors:
             self.errors.pop(key, None)
             return skipped_plugins
         self.errors[key] = errors
         self.sets.keep(key, view.requested_sets)
         for message in errors:
-            self.report.add_invalid(key, self._invalid_reasons.get(key.resource, "Invalid"), message)
+            self.report.add_invalid(key, reason, message)
         return None
 
     def _needs(self, obj: Object, plugin: Plugin, dependents: frozenset[str]) -> bool:
@@ -337,13 +341,18 @@ class Rendering:
                 self.report.add_invalid(key, reason, where + message_in_network(str(refusal), request.provider))
         return True
 
-    def _ask_desired_state(self, key: Key, obj: Object, view: View, skipped_plugins: frozenset[str]) -> None:
+    def _ask_desired_state(
+        self, key: Key, obj: Object, view: View, skipped_plugins: frozenset[str], non_blocking: Mapping[str, list[str]]
+    ) -> None:
         rendered_by, failed = {SELECTOR_SETS_PLUGIN}, set[str]()
         publishable, contributed_before = True, self._plugins_of(key)
         for outcome in self.hook_calls.call("desired_state", key, obj, view, not_asked=skipped_plugins):
             if outcome.error:
                 self._note_failure(key, outcome.plugin, outcome.error)
                 publishable &= not self._holds_back(key, outcome.plugin)
+                failed.add(outcome.plugin.name)
+            elif outcome.plugin.name in non_blocking and not outcome.result and APPLIED_SPEC not in obj.metadata.annotations:
+                self.errors[key] = non_blocking[outcome.plugin.name]  # no valid spec to fall back to, so what exists stays
                 failed.add(outcome.plugin.name)
             else:
                 rendered_by.add(outcome.plugin.name)

@@ -22,6 +22,13 @@ def condition(type: str, ok: bool, reason: str, message: str = "") -> dict[str, 
     return {"type": type, "status": "True" if ok else "False", "reason": reason, "message": str(message)}
 
 
+def replacing(wanted: Mapping[str, object], current: object) -> dict[str, object]:
+    """For a map in ``status``, which is written as a merge patch: *wanted*, with ``None`` for the keys that only *current* has."""
+    before = current if isinstance(current, Mapping) else {}
+    kept = {key: replacing(value, before.get(key)) if isinstance(value, Mapping) else value for key, value in wanted.items()}
+    return dict.fromkeys(before) | kept
+
+
 def add_ready(wanted: dict[str, Any], kind: Kind[Any], errors: Sequence[str], warnings: Sequence[str], *, in_part: bool) -> None:
     """Completes *wanted* by the condition ``Ready``. A plugin's own one, or its ``Problem`` values, count while there are no *errors*."""
     problems = [one for one in wanted.get("conditions", ()) if isinstance(one, Problem) and one]

@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING, TypeAlias, cast
 
 from msgspec.structs import replace
 
-from ovnloom.core.base.net import Network, contains, enclosing_blocks, networks
+from ovnloom.core.base.net import Network, contains, enclosing_blocks, is_address, networks
 from ovnloom.core.base.renamed import older_name, parameters_also_named
 from ovnloom.core.ipam.pod_leases import leases_of
 from ovnloom.core.ipam.ports import previous_addresses
@@ -48,12 +48,20 @@ class AddressReads(RouterPortReads):
             port = self.subnet_ports(subnet)[0]
             before = previous_addresses(self._replica, name, subnet.metadata.uid, port) if self._replica else None
             if before is None:
-                return None
+                return self._as_annotated(subnet)
             cidr, gateway, vpc = before.cidr, before.gateway, before.vpc
         vpc = vpc if vpc not in ("", names.OUTSIDE) else subnet.spec.vpc
         if (cidr, gateway, vpc) == (subnet.spec.cidr_block, subnet.spec.gateway, subnet.spec.vpc):
             return subnet
         return replace(subnet, spec=replace(subnet.spec, cidr_block=cidr, gateway=gateway, vpc=vpc))
+
+    def _as_annotated(self, subnet: Subnet) -> Subnet | None:
+        """A Subnet outside OVN has no rows that tell its blocks. If it is invalid after a restart, the annotated ones count."""
+        blocks = "" if subnet.metadata.deletion_timestamp else subnet.metadata.annotations.get(names.APPLIED_CIDR, "")
+        if not blocks or not self.addresses_in_use(subnet.metadata.name):
+            return None
+        gateways = ",".join(filter(is_address, subnet.spec.gateway.split(",")))
+        return replace(subnet, spec=replace(subnet.spec, cidr_block=blocks, gateway=gateways))
 
     def interconnected_blocks(self, vpc: str) -> Sequence[Network]:
         """The blocks of physical networks in which the router of *vpc* has a port, but is not the gateway (``u2oInterconnection``).

@@ -43,6 +43,7 @@ from ovnloom.sdk import (
     hookimpl,
     keep_valid_spec,
     key_of,
+    non_blocking,
     pod_config,
 )
 from ovnloom.sdk.names import CONFIGURED_BY
@@ -61,8 +62,10 @@ class EgressGatewayPlugin(Plugin):
         return [*others, VLANS, BGP_CONFS, EVPN_CONFS, GATEWAYS]
 
     @hookimpl
-    def validate(self, obj: Object) -> Iterable[str]:
+    def validate(self, obj: Object, view: View) -> Iterable[str]:
         match obj:
+            case VpcEgressGateway():
+                return map(non_blocking, decide(obj, view, self.cluster).messages)
             case BgpConf():
                 return validate.bgp_errors(obj)
             case EvpnConf():
@@ -74,8 +77,6 @@ class EgressGatewayPlugin(Plugin):
         if not isinstance(obj, VpcEgressGateway) or obj.metadata.deletion_timestamp:
             return
         decision = decide(obj, view, self.cluster)
-        for message in decision.messages:
-            view.warn(message, GATEWAYS.invalid_reason)
         if (setup := decision.setup) is None:
             if Problem.of(decision.errors[-1]).level is Level.WAITING and deployment.deployment_of(obj, view):
                 raise Invalid(NotYet(decision.errors[-1]))  # a Subnet was invalid when the controller started; core keeps what there is
@@ -105,11 +106,6 @@ class EgressGatewayPlugin(Plugin):
         if (setup := decision.setup) and setup.vpc != self.cluster.router:  # the default Vpc reaches nodes without the gateway
             notes += (why_own_node_is_unreachable(replica.pod, setup.external, view) for replica in replicas[:1])
         return statuses.status(obj, replicas, errors, waiting, "; ".join(filter(None, notes)), view)
-
-    @hookimpl
-    def admission_warnings(self, obj: Object, view: View) -> Iterable[str]:
-        errors = decide(obj, view, self.cluster).messages if isinstance(obj, VpcEgressGateway) else ()
-        return map(Problem.of, errors)
 
     @hookimpl
     def explain(self, obj: Object, view: View) -> Iterable[str]:

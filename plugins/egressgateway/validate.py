@@ -8,6 +8,7 @@ from collections.abc import Iterator, Mapping
 from ovnloom.plugins.egressgateway import model
 from ovnloom.plugins.egressgateway.model import BGP_CONFS, EVPN_CONFS, GATEWAYS, BgpConf, EvpnConf, GatewaySpec, VpcEgressGateway
 from ovnloom.sdk import Invalid, field_errors, net, register_limit, selectors, shown
+from ovnloom.sdk.workloads import pod_field_errors
 
 SOURCE_LIMIT = register_limit("VpcEgressGateway", "spec.policies", "ipBlocks and subnets", 1000)
 MIN_RATE, MAX_RATE = 8_000, 10**12  # bit/s
@@ -29,6 +30,7 @@ def gateway_errors(gateway: VpcEgressGateway) -> Iterator[str]:
 def _spec_errors(spec: GatewaySpec) -> Iterator[str]:
     if not spec.policies and not spec.selectors:
         yield model.NO_SOURCES
+    yield from pod_field_errors(tolerations=spec.tolerations)
     for index, policy in enumerate(spec.policies):
         if not policy.ip_blocks and not policy.subnets:
             yield f"spec.policies[{index}]: has no sources; give it ipBlocks or subnets"

@@ -39,7 +39,6 @@ from ovnloom.sdk import (
     Object,
     Plugin,
     Pod,
-    Problem,
     View,
     Vpc,
     Warn,
@@ -52,7 +51,7 @@ from ovnloom.sdk import (
 from ovnloom.sdk.forwarded import NODES_BY_DATAPATH, PEERED_VPCS, SUBNETS_BY_BALANCING, notes
 from ovnloom.sdk.names import ANNOTATION
 from ovnloom.sdk.routes import ROUTED_VPCS
-from ovnloom.sdk.rules import report
+from ovnloom.sdk.rules import problem_of
 from ovnloom.sdk.uplinks import VLANS
 
 EIP_V4_IP = ANNOTATION + "eip_v4_ip"  # a label of Kube-OVN, by which scripts select OvnEips and rules
@@ -91,7 +90,12 @@ class NatPlugin(Plugin):
 
     @hookimpl
     def validate(self, obj: Object, view: View) -> Iterable[str]:
-        return eips.problems(obj, view, self.cluster) if isinstance(obj, OvnEip) else ()
+        if isinstance(obj, OvnEip):
+            yield from eips.problems(obj, view, self.cluster)
+        elif isinstance(obj, Rule):
+            view.get_referenced(OVN_EIPS, obj.eip, obj)  # waits if the cache of OvnEips is older than the rule
+            if (error := decide(obj, view, self.cluster).error) and not pods.awaits_eip(obj, view, self.cluster):
+                yield problem_of(view, kind_of(obj), obj, error)
 
     @hookimpl
     def address_request(self, obj: Object, view: View) -> Sequence[AddressRequest] | None:
@@ -127,11 +131,8 @@ class NatPlugin(Plugin):
         return None
 
     @hookimpl
-    def admission_warnings(self, obj: Object, view: View) -> Iterable[str]:
-        if isinstance(obj, Rule) and (error := decide(obj, view, self.cluster).error):
-            yield Problem.of(error)
-        if isinstance(obj, Pod):
-            yield from pods.invalid_annotations(obj)
+    def admission_warnings(self, obj: Object) -> Iterable[str]:
+        return pods.invalid_annotations(obj) if isinstance(obj, Pod) else ()
 
     @hookimpl
     def validate_deletion(self, obj: Object, view: View) -> Iterable[str]:
@@ -163,10 +164,7 @@ class NatPlugin(Plugin):
             yield port
 
     def _rule(self, rule: Rule, view: View) -> Iterator[Contribution]:
-        view.get_referenced(OVN_EIPS, rule.eip, rule)  # waits if the cache of OvnEips is older than the rule
         translation, error = decide(rule, view, self.cluster)
-        if error and not pods.awaits_eip(rule, view, self.cluster):
-            report(view, kind_of(rule), rule, error)
         key = key_of(kind_of(rule), rule)
         last_valid = rule if (translation and not error) or is_switched_off(rule) else last_applied(rule)
         if last_valid:

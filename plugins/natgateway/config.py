@@ -16,8 +16,8 @@ _OUR_IMAGE = "gateways run the image of ovnloom"
 _INEFFECTIVE_KEYS = {"image": _OUR_IMAGE, "bgpSpeakerImage": _OUR_IMAGE, "apiNadProvider": "a gateway's speaker needs no API server"}
 _PREFIX = re.compile(r"[a-z0-9]([-a-z0-9]{0,28}[a-z0-9])?")
 _WORD = r"[A-Za-z0-9](?:[-A-Za-z0-9_.]{0,61}[A-Za-z0-9])?"
-LABEL_KEY = rf"(?:[a-z0-9][-a-z0-9.]{{0,252}}/)?{_WORD}"
-_LABEL = re.compile(rf"""\s*({LABEL_KEY})\s*:\s*(["']?)((?:{_WORD})?)\2\s*""")
+_LABEL_KEY = rf"(?:[a-z0-9][-a-z0-9.]{{0,252}}/)?{_WORD}"
+_LABEL = re.compile(rf"""\s*({_LABEL_KEY})\s*:\s*(["']?)((?:{_WORD})?)\2\s*""")
 
 
 class Config(NamedTuple):

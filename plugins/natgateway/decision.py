@@ -2,9 +2,11 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterator
 from typing import NamedTuple
 
-from ovnloom.plugins.natgateway.model import EIPS, family_of
+from ovnloom.plugins.natgateway import gateways, pod_configs, replies
+from ovnloom.plugins.natgateway.model import EIPS, GATEWAYS, family_of
 from ovnloom.plugins.natgateway.rules import (
     IptablesDnatRule,
     IptablesSnatRule,
@@ -16,8 +18,8 @@ from ovnloom.plugins.natgateway.rules import (
     kind_of,
     requested,
 )
-from ovnloom.sdk import Invalid, Level, NotYet, View, field_errors, key_of, shown
-from ovnloom.sdk.rules import Conflict, claim_holder, or_last_valid
+from ovnloom.sdk import ClusterConfig, Invalid, Level, NotYet, View, Warn, field_errors, key_of, net, shown
+from ovnloom.sdk.rules import Conflict, claim_holder, or_last_valid, problem_of
 
 
 class Decision(NamedTuple):
@@ -31,6 +33,33 @@ def decide(rule: Rule, view: View) -> Decision:
     if rule.metadata.deletion_timestamp:
         return Decision(None, Invalid("it is being deleted", reason="Deleting", level=Level.WAITING))
     return Decision(*or_last_valid(lambda: _claimed(rule, _wanted(rule, view), view), lambda: _previous(rule, view)))
+
+
+def problems(rule: Rule, view: View, cluster: ClusterConfig) -> Iterator[str]:
+    view.get_referenced(EIPS, rule.spec.eip, rule)  # waits if the cache of EIPs is older than the rule
+    mapping, error = decide(rule, view)
+    if error:
+        yield problem_of(view, kind_of(rule), rule, error)
+    if mapping:
+        yield from (Warn(text, reason="NoRoute") for text in _without_route(rule, mapping, view, cluster))
+        yield from (Warn(text, reason="SharedTarget") for text in replies.shared_targets(rule, mapping, view))
+
+
+def _without_route(rule: Rule, mapping: NatMapping, view: View, cluster: ClusterConfig) -> Iterator[str]:
+    """A message for each internal address that the gateway does not reach. The rule is applied all the same: a route may follow."""
+    obj = view.get(GATEWAYS, mapping.gateway)
+    lan = view.applied_subnet(obj.spec.subnet) if obj else None
+    if obj is None or lan is None:
+        return
+    remote = [internal for internal in mapping.internal if not any(block.overlaps(net.block_of(internal)) for block in lan.blocks)]
+    gateway = gateways.resolve(obj, view, cluster).gateway if remote else None  # the usual rule reads no other Subnet
+    field = "internalCIDR" if isinstance(rule, IptablesSnatRule) else "internalIp"
+    for internal in remote:
+        if gateway and not pod_configs.reaches_in_vpc(gateway, net.block_of(internal), view, cluster):
+            yield (
+                f"spec.{field}: {internal} is in no Subnet of Vpc {gateway.spec.vpc}, and gateway {gateway.name} has no route to it; "
+                "correct it, or add it to spec.routes of the gateway"
+            )
 
 
 def _wanted(rule: Rule, view: View) -> NatMapping:

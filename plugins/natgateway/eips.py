@@ -4,10 +4,23 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
+from ovnloom.plugins.natgateway import qos
 from ovnloom.plugins.natgateway.gateways import applied_spec
 from ovnloom.plugins.natgateway.model import EIPS, GATEWAYS, IptablesEIP, VpcNatGateway
 from ovnloom.plugins.natgateway.rules import RULES, kind_and_name
-from ovnloom.sdk import SUBNETS, AddressLease, AddressRequest, NotYet, View, field_errors, net, shown, with_recorded_addresses
+from ovnloom.sdk import (
+    SUBNETS,
+    AddressLease,
+    AddressRequest,
+    NotYet,
+    View,
+    Warn,
+    field_errors,
+    net,
+    non_blocking,
+    shown,
+    with_recorded_addresses,
+)
 from ovnloom.sdk.names import NO_ATTACHMENT
 
 
@@ -29,6 +42,18 @@ def _external_subnet(gateway: VpcNatGateway) -> str:
 
 
 def problems(eip: IptablesEIP, view: View) -> Iterator[str]:
+    """An EIP that is on no gateway still gets its address."""
+    if errors := list(_errors(eip, view)):
+        yield from errors
+        return
+    if misplaced := why_not_on_gateway(eip, subnet_of(eip, view), view):
+        view.require_fresh(GATEWAYS, eip)
+        yield non_blocking(misplaced)
+    yield from (Warn(text, reason="NoEffect") for text in _warnings(eip, view))
+    yield from qos.binding_problems(eip, view)
+
+
+def _errors(eip: IptablesEIP, view: View) -> Iterator[str]:
     if errors := list(field_errors(EIPS, eip)):
         yield from errors
     elif not (name := subnet_of(eip, view)):
@@ -43,11 +68,13 @@ def problems(eip: IptablesEIP, view: View) -> Iterator[str]:
                 yield f"spec.{field}: {text} is not in {subnet.spec.cidr_block} of Subnet {name}; choose an address inside it"
 
 
-def warnings(eip: IptablesEIP, view: View) -> Iterator[str]:
+def _warnings(eip: IptablesEIP, view: View) -> Iterator[str]:
     gateway = view.get(GATEWAYS, eip.spec.nat_gw_dp)
     spec = applied_spec(gateway) if gateway else None
     if spec and eip.spec.namespace not in ("", spec.namespace):
         yield f"spec.namespace: has no effect; the Pods of gateway {eip.spec.nat_gw_dp} are in Namespace {spec.namespace}"
+    if eip.spec.mac_address and not eip.status.ip:  # Kube-OVN wrote one into each
+        yield "spec.macAddress: has no effect; an EIP has the MAC address of the gateway's active Pod"
 
 
 def why_not_on_gateway(eip: IptablesEIP, subnet: str, view: View) -> str:

@@ -8,7 +8,7 @@ from typing import NamedTuple
 
 from msgspec.structs import replace
 
-from ovnloom.plugins.natgateway import bgp, config, external, pod_fields
+from ovnloom.plugins.natgateway import bgp, config, external, qos
 from ovnloom.plugins.natgateway.model import GATEWAYS, Bfd, GatewaySpec, VpcNatGateway, addresses_in, family_of
 from ovnloom.sdk import (
     IPS,
@@ -23,16 +23,17 @@ from ovnloom.sdk import (
     Problem,
     Subnet,
     View,
+    Warn,
     field_errors,
     last_valid_spec,
     net,
+    non_blocking,
     recorded_ip_object,
     shown,
     tenants,
     why_no_pod_config,
 )
 from ovnloom.sdk.names import (
-    APPLIED_CIDR,
     DEFAULT_PROVIDER,
     NO_ATTACHMENT,
     in_ovn,
@@ -41,6 +42,7 @@ from ovnloom.sdk.names import (
     truncate_with_hash,
 )
 from ovnloom.sdk.uplinks import ExternalLink
+from ovnloom.sdk.workloads import pod_field_errors
 
 LONGEST_NAME = 52  # of a StatefulSet: name and revision hash together must fit into a label of its Pods
 _WORKLOAD_NAME = re.compile(r"[a-z0-9][-a-z0-9.]*")
@@ -88,6 +90,16 @@ class Resolved(NamedTuple):
     disabled: bool = False
 
 
+def problems(obj: VpcNatGateway, view: View, cluster: ClusterConfig) -> Iterator[str]:
+    """None of them blocks: a gateway goes on failing over with its last valid ``spec``."""
+    for name in (obj.spec.subnet, obj.spec.external_subnet):
+        view.get_referenced(SUBNETS, name, obj)  # waits if the cache of Subnets is older than the gateway
+    _, errors, disabled = resolve(obj, view, cluster)
+    yield from map(non_blocking, errors)
+    yield from [Warn(DISABLED, reason="Disabled")] if disabled else (Warn(text, reason="NoEffect") for text in _warnings(obj.spec))
+    yield from qos.binding_problems(obj, view)
+
+
 def resolve(obj: VpcNatGateway, view: View, cluster: ClusterConfig) -> Resolved:
     settings = config.read(view, cluster.namespace)
     if obj.metadata.deletion_timestamp or not settings.enabled:
@@ -106,7 +118,7 @@ def resolve(obj: VpcNatGateway, view: View, cluster: ClusterConfig) -> Resolved:
         applied = AppliedSpec(spec, workload_name, {**settings.node_selector, **config.labels_in(spec.selector)}, link, provider)
     if applied is None:
         return Resolved(None, errors)
-    lan, outside = _applied_subnet(applied.spec.subnet, view), _applied_subnet(applied.spec.external_subnet, view)
+    lan, outside = view.applied_subnet(applied.spec.subnet), view.applied_subnet(applied.spec.external_subnet)
     if lan is None or outside is None:
         return Resolved(None, errors)
     return Resolved(Gateway(obj, applied, lan, outside), errors)
@@ -119,18 +131,6 @@ def _stored(obj: VpcNatGateway) -> AppliedSpec | None:
         return None
     nic = applied.external_link.nic
     return applied if _WORKLOAD_NAME.fullmatch(applied.workload_name) and (not nic or external.NIC_NAME.fullmatch(nic)) else None
-
-
-def _applied_subnet(name: str, view: View) -> Subnet | None:
-    """After a restart, core knows nothing of an invalid Subnet that has no rows. Its gateways must go on with the blocks that it had."""
-    if applied := view.applied_subnet(name):
-        return applied
-    subnet = view.get(SUBNETS, name)
-    blocks = subnet.metadata.annotations.get(APPLIED_CIDR, "") if subnet and not subnet.metadata.deletion_timestamp else ""
-    if subnet is None or not blocks or not view.addresses_in_use(name):
-        return None
-    gateways = ",".join(address for address in subnet.spec.gateway.split(",") if net.is_address(address))
-    return replace(subnet, spec=replace(subnet.spec, cidr_block=blocks, gateway=gateways))
 
 
 def applied_spec(obj: VpcNatGateway) -> GatewaySpec | None:
@@ -149,7 +149,7 @@ def lan_request(gateway: Gateway, view: View) -> AddressRequest:
     )
 
 
-def warnings(spec: GatewaySpec) -> Iterator[str]:
+def _warnings(spec: GatewaySpec) -> Iterator[str]:
     if spec.bfd.enabled and replace(spec.bfd, enabled=False) != Bfd():
         yield "spec.bfd: minRX, minTX and multiplier have no effect; OVN monitors the nodes of the replicas with its own timers"
     if spec.replicated and not (spec.lan_ip or spec.internal_subnets or spec.internal_cidrs):
@@ -164,7 +164,7 @@ def _own_problems(spec: GatewaySpec) -> Iterator[str]:
     except Invalid as invalid:
         yield f"spec.selector: {invalid}"
     yield from bgp.errors(spec.bgp_speaker) if spec.bgp_speaker.enabled else ()
-    yield from pod_fields.errors(spec)
+    yield from pod_field_errors(tolerations=spec.tolerations, affinity=spec.affinity, annotations=spec.annotations)
 
 
 def _problems(spec: GatewaySpec, view: View, cluster: ClusterConfig) -> Iterator[str]:
@@ -176,7 +176,7 @@ def _problems(spec: GatewaySpec, view: View, cluster: ClusterConfig) -> Iterator
         if subnet is None:
             yield NotYet(f"spec.{field}: there is no Subnet {shown(name)}; create it or name another")
     if lan and outside:
-        lan, outside = _applied_subnet(spec.subnet, view) or lan, _applied_subnet(spec.external_subnet, view) or outside
+        lan, outside = view.applied_subnet(spec.subnet) or lan, view.applied_subnet(spec.external_subnet) or outside
         yield from _lan_problems(spec, lan, view, cluster)
         yield from _external_problems(spec, lan, outside, view)
         yield from _route_problems(spec, lan, outside)

@@ -9,6 +9,7 @@ from msgspec.structs import replace
 
 from ovnloom.sdk import Crd, Field, Fields, Kind, Object, Status, formats, net
 from ovnloom.sdk.names import ANNOTATION, port_without_pod
+from ovnloom.sdk.workloads import Toleration
 
 ACTIVE_POD = "ovnloom.io/active-pod"  # on an object with several Pods: the name of the one that serves
 GATEWAY_OF_POD = ANNOTATION + "vpc_nat_gw"  # on Pods: the name of their VpcNatGateway
@@ -36,14 +37,6 @@ def family_of(address: str) -> int:
 
 ADDRESSES = formats.Format("an address, or one of each family", "10.0.0.5 or 10.0.0.5,fd00::5", addresses_in)
 BLOCK = formats.Format("a CIDR block", "10.0.0.0/24", net.block_of)
-
-
-class Toleration(Fields, omit_defaults=True):
-    key: str = ""
-    operator: str = ""
-    value: str = ""
-    effect: str = ""
-    toleration_seconds: int | None = None
 
 
 class GatewayRoute(Fields):

@@ -5,8 +5,20 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import replace
 
-from ovnloom.plugins.natgateway import config, eips, explain, gateways, pod_configs, qos, replicas, replies, rows, statuses, workload
-from ovnloom.plugins.natgateway.decision import decide
+from ovnloom.plugins.natgateway import (
+    config,
+    decision,
+    eips,
+    explain,
+    gateways,
+    pod_configs,
+    qos,
+    replicas,
+    replies,
+    rows,
+    statuses,
+    workload,
+)
 from ovnloom.plugins.natgateway.model import (
     ACTIVE_POD,
     BGP,
@@ -19,7 +31,7 @@ from ovnloom.plugins.natgateway.model import (
     QoSPolicy,
     VpcNatGateway,
 )
-from ovnloom.plugins.natgateway.rules import RULES, IptablesSnatRule, NatMapping, Rule, kind_of
+from ovnloom.plugins.natgateway.rules import RULES, Rule, kind_of
 from ovnloom.plugins.natgateway.settings import NatGatewayConfig
 from ovnloom.sdk import (
     CONDITIONED_NODES,
@@ -28,7 +40,6 @@ from ovnloom.sdk import (
     NAMESPACES,
     NETWORK_ATTACHMENT_DEFINITIONS,
     PODS,
-    SUBNETS,
     AddressRequest,
     Annotations,
     Arrival,
@@ -36,14 +47,12 @@ from ovnloom.sdk import (
     Contribution,
     Finalizer,
     Hop,
-    Invalid,
     Key,
     Kind,
     Labels,
     Object,
     Plugin,
     Pod,
-    Problem,
     SpecDefault,
     View,
     Warn,
@@ -54,9 +63,8 @@ from ovnloom.sdk import (
     net,
 )
 from ovnloom.sdk.forwarded import PEERED_VPCS, SUBNETS_BY_BALANCING
-from ovnloom.sdk.names import ANNOTATION, APPLIED_SPEC, LONGEST_LABEL, NO_ATTACHMENT, truncate_with_hash
+from ovnloom.sdk.names import ANNOTATION, LONGEST_LABEL, NO_ATTACHMENT, truncate_with_hash
 from ovnloom.sdk.routes import ROUTED_VPCS
-from ovnloom.sdk.rules import report
 from ovnloom.sdk.uplinks import VLANS
 from ovnloom.sdk.workloads import DEPLOYMENTS
 
@@ -82,11 +90,14 @@ class NatGatewayPlugin(Plugin):
 
     @hookimpl
     def validate(self, obj: Object, view: View) -> Iterable[str]:
-        """Not for gateways and rules: failover must go on while they are invalid, so ``desired_state`` reports their errors."""
         match obj:
-            case IptablesEIP() if not obj.metadata.deletion_timestamp:
+            case VpcNatGateway():
+                yield from gateways.problems(obj, view, self.cluster)
+            case IptablesEIP():
                 yield from eips.problems(obj, view)
-            case QoSPolicy() if not obj.metadata.deletion_timestamp:
+            case _ if isinstance(obj, Rule):
+                yield from decision.problems(obj, view, self.cluster)
+            case QoSPolicy():
                 yield from qos.problems(obj, view)
             case ConfigMap() if obj.metadata.name in CONFIG_MAP_NAMES:
                 yield from config.errors(obj)
@@ -128,27 +139,6 @@ class NatGatewayPlugin(Plugin):
         return statuses.of_rule(obj, view, self.cluster) if isinstance(obj, Rule) else None
 
     @hookimpl
-    def admission_warnings(self, obj: Object, view: View) -> Iterable[str]:
-        if obj.metadata.deletion_timestamp:
-            return
-        errors: list[str] = []
-        if isinstance(obj, VpcNatGateway):
-            _, errors, disabled = gateways.resolve(obj, view, self.cluster)
-            yield from [gateways.DISABLED] if disabled else gateways.warnings(obj.spec)
-        elif isinstance(obj, IptablesEIP):
-            errors = [message] if (message := eips.why_not_on_gateway(obj, eips.subnet_of(obj, view), view)) else []
-            yield from eips.warnings(obj, view)
-            if obj.spec.mac_address and not obj.status.ip:  # Kube-OVN wrote one into each
-                yield "spec.macAddress: has no effect; an EIP has the MAC address of the gateway's active Pod"
-        elif isinstance(obj, Rule):
-            mapping, error = decide(obj, view)
-            errors = [error.message] if error else []
-            yield from self._without_route(obj, mapping, view) if mapping and not error else ()
-        if isinstance(obj, VpcNatGateway | IptablesEIP) and (error := qos.bound_policy(obj, obj.spec.qos_policy, view)[1]):
-            errors = [*errors, error.message]
-        yield from map(Problem.of, errors)
-
-    @hookimpl
     def validate_deletion(self, obj: Object, view: View) -> Iterable[str]:
         if isinstance(obj, IptablesEIP) and (message := eips.in_use_message(obj, view)):
             yield Warn(message)
@@ -172,22 +162,11 @@ class NatGatewayPlugin(Plugin):
             yield hop
 
     def _gateway(self, obj: VpcNatGateway, view: View) -> Iterator[Contribution]:
-        key = key_of(GATEWAYS, obj)
-        for name in (obj.spec.subnet, obj.spec.external_subnet):
-            view.get_referenced(SUBNETS, name, obj)  # waits if the cache of Subnets is older than the gateway
-        gateway, errors, disabled = gateways.resolve(obj, view, self.cluster)
-        for message in errors:
-            view.warn(message, GATEWAYS.invalid_reason)
-        if disabled:
-            view.warn(gateways.DISABLED, "Disabled")
+        gateway, errors, _ = gateways.resolve(obj, view, self.cluster)
         if gateway is None:
-            if errors and APPLIED_SPEC not in obj.metadata.annotations and obj.status.workload.name:
-                raise Invalid("; ".join(errors))  # the annotation was lost while no controller ran: core keeps the Pods
             return
-        spec, pods = gateway.spec, replicas.replicas_of(gateway, view)
-        for message in gateways.warnings(spec):
-            view.warn(message, "NoEffect")
-        policy = self._policy(obj, spec.qos_policy, view)
+        key, spec, pods = key_of(GATEWAYS, obj), gateway.spec, replicas.replicas_of(gateway, view)
+        policy, _ = qos.bound_policy(obj, spec.qos_policy, view)
         yield _labels(key, {"vpc": spec.vpc, "subnet": spec.subnet, "qos": policy})
         yield keep_valid_spec(key, gateway.applied)
         yield Annotations(key, {ACTIVE_POD: pods[0].name if pods else None})
@@ -222,60 +201,20 @@ class NatGatewayPlugin(Plugin):
         if lease is None:
             return
         yield ip_object(lease, pod=eip.metadata.name, namespace="", node="", pod_type=EIPS.kind)
-        if message := eips.why_not_on_gateway(eip, lease.subnet, view):
-            view.require_fresh(GATEWAYS, eip)
-            view.warn(message, EIPS.invalid_reason)
-        for message in eips.warnings(eip, view):
-            view.warn(message, "NoEffect")
         spec = eip.spec
         fields = {"externalSubnet": (spec.external_subnet, lease.subnet), "v4ip": (spec.v4ip, lease.v4), "v6ip": (spec.v6ip, lease.v6)}
         fields["namespace"] = spec.namespace, eips.namespace_of(eip, view)
         yield from (SpecDefault(key, field, value) for field, (written, value) in fields.items() if value and not written)
-        gateway, policy = eips.gateway_for(eip, lease.subnet, view), self._policy(eip, spec.qos_policy, view)
+        gateway, policy = eips.gateway_for(eip, lease.subnet, view), qos.bound_policy(eip, spec.qos_policy, view)[0]
         yield _labels(key, {"subnet": lease.subnet, "vpc-nat-gw-name": gateway, "eip_v4_ip": lease.v4, "qos": policy})
 
     def _rule(self, rule: Rule, view: View) -> Iterator[Contribution]:
-        kind = kind_of(rule)
-        view.get_referenced(EIPS, rule.spec.eip, rule)  # waits if the cache of EIPs is older than the rule
-        mapping, error = decide(rule, view)
-        if error:
-            report(view, kind, rule, error)
+        """What a rule does is rendered with its gateway, which reads the rule's ``status``."""
+        key, mapping = key_of(kind_of(rule), rule), decision.decide(rule, view).mapping
         if mapping:
-            for message in self._without_route(rule, mapping, view):
-                view.warn(message, "NoRoute")
-            for message in replies.shared_targets(rule, mapping, view):
-                view.warn(message, "SharedTarget")
             labels = {"vpc-nat-gw-name": mapping.gateway, "eip_v4_ip": net.first_of_each_family(mapping.external)[0]}
-            yield _labels(key_of(kind, rule), {**labels, "vpc_dnat_eport": str(mapping.external_port or "")})
-            yield Annotations(key_of(kind, rule), {EIP_OF_RULE: mapping.eip})
-
-    def _without_route(self, rule: Rule, mapping: NatMapping, view: View) -> Iterator[str]:
-        """A message for each internal address that the gateway does not reach. The rule is applied all the same: a route may follow."""
-        obj = view.get(GATEWAYS, mapping.gateway)
-        lan = view.applied_subnet(obj.spec.subnet) if obj else None
-        if obj is None or lan is None:
-            return
-        remote = [internal for internal in mapping.internal if not any(block.overlaps(net.block_of(internal)) for block in lan.blocks)]
-        gateway = gateways.resolve(obj, view, self.cluster).gateway if remote else None  # the usual rule reads no other Subnet
-        if gateway is None:
-            return
-        field = "internalCIDR" if isinstance(rule, IptablesSnatRule) else "internalIp"
-        for internal in remote:
-            if not pod_configs.reaches_in_vpc(gateway, net.block_of(internal), view, self.cluster):
-                yield (
-                    f"spec.{field}: {internal} is in no Subnet of Vpc {gateway.spec.vpc}, and gateway {gateway.name} has no route to it; "
-                    "correct it, or add it to spec.routes of the gateway"
-                )
-
-    @staticmethod
-    def _policy(user: IptablesEIP | VpcNatGateway, wanted: str, view: View) -> str:
-        """The QoSPolicy that is in effect. Warns if it is not the one *wanted*."""
-        if wanted:
-            view.get_referenced(QOS_POLICIES, wanted, user)
-        policy, error = qos.bound_policy(user, wanted, view)
-        if error and error.reason != qos.NOT_READY:
-            view.warn(Problem.of(error, "QoSPolicyRefused"))
-        return policy
+            yield _labels(key, {**labels, "vpc_dnat_eport": str(mapping.external_port or "")})
+        yield Annotations(key, {EIP_OF_RULE: mapping.eip if mapping else None})
 
 
 def _labels(key: Key, values: Mapping[str, str]) -> Labels:

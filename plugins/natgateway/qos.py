@@ -22,10 +22,9 @@ from ovnloom.plugins.natgateway.model import (
     QoSPolicy,
     VpcNatGateway,
 )
-from ovnloom.sdk import Invalid, NotYet, View, field_errors, net, older_first, shown
+from ovnloom.sdk import Invalid, Level, NotYet, View, field_errors, net, non_blocking, older_first, shown
 
 _NUMBER = re.compile(r"[0-9]{1,6}(\.[0-9]{1,6})?")
-NOT_READY = "QoSPolicyNotReady"  # the author of the policy is told why
 MIN_MBIT, MAX_MBIT, MAX_BURST_MEGABYTES = 0.008, 100_000, 1000
 
 
@@ -78,6 +77,13 @@ def _users(policy: QoSPolicy, view: View) -> Iterator[str]:
         yield from (f"{kind.kind} {user.metadata.name}" for user in view.scan(kind, "qos", policy.metadata.name))
 
 
+def binding_problems(user: IptablesEIP | VpcNatGateway, view: View) -> Iterator[str]:
+    if name := user.spec.qos_policy:
+        view.get_referenced(QOS_POLICIES, name, user)
+        if error := _why_not(user, name, view):
+            yield non_blocking(error, "QoSPolicyRefused")
+
+
 def bound_policy(user: IptablesEIP | VpcNatGateway, wanted: str, view: View) -> tuple[str, Invalid | None]:
     """The policy that is in effect for *user*, and why that is not the one *wanted*. Then the previous one stays."""
     error = _why_not(user, wanted, view) if wanted else None
@@ -91,7 +97,8 @@ def _why_not(user: IptablesEIP | VpcNatGateway, name: str, view: View) -> Invali
     if policy is None or (policy.metadata.deletion_timestamp and not bound):
         return Invalid(NotYet(f"spec.qosPolicy: there is no QoSPolicy {shown(name)}; create it or name another"), reason="QoSPolicyMissing")
     if not policy.status.binding_type:
-        return Invalid(NotYet(f"spec.qosPolicy: QoSPolicy {name} is not in effect yet; see its conditions"), reason=NOT_READY)
+        message = f"spec.qosPolicy: QoSPolicy {name} is not in effect yet; see its conditions"
+        return Invalid(message, reason="QoSPolicyNotReady", level=Level.WAITING)  # the author of the policy gets the Event
     if policy.status.binding_type != binding_type:
         return Invalid(f"spec.qosPolicy: QoSPolicy {name} is for {policy.status.binding_type}; name one with bindingType: {binding_type}")
     for other in () if policy.status.shared else view.select(kind, "qos", name):

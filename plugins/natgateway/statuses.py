@@ -14,7 +14,7 @@ from ovnloom.plugins.natgateway.model import EIPS, GATEWAYS, QOS_POLICIES, Iptab
 from ovnloom.plugins.natgateway.pod_configs import eip_entry, rule_entry
 from ovnloom.plugins.natgateway.replicas import Replica, replicas_of
 from ovnloom.plugins.natgateway.rules import FIP_RULES, SNAT_RULES, IptablesSnatRule, Rule, as_status, kind_of
-from ovnloom.sdk import PODS, ClusterConfig, Invalid, Key, Problem, View, Warn, config_of, key_of, net
+from ovnloom.sdk import PODS, ClusterConfig, Invalid, Key, Problem, View, Warn, config_of, key_of, net, replacing
 from ovnloom.sdk.routes import ROUTED_VPCS, external_subnets, static_routes, untranslated_note
 from ovnloom.sdk.uplinks import why_own_node_is_unreachable
 
@@ -43,7 +43,7 @@ def of_gateway(obj: VpcNatGateway, view: View, cluster: ClusterConfig) -> Mappin
         "internalCIDRs": list(spec.internal_cidrs),
         "selector": list(spec.selector),
         "tolerations": list(msgspec.to_builtins(spec.tolerations)),
-        "affinity": _with_removals(spec.affinity, obj.status.affinity),
+        "affinity": replacing(spec.affinity, obj.status.affinity),
         "workload": {"apiVersion": kind.api_version, "kind": kind.kind, "name": gateway.applied.workload_name, "nodes": nodes},
     }
     if problem:
@@ -160,10 +160,3 @@ def _why_not_applied(gateway_name: str, entry_name: str, entry: object, view: Vi
 
 def _readiness(key: Key, problem: Invalid | None, view: View, note: str = "") -> dict[str, object]:
     return {"ready": not problem and not any(view.errors_of(key)), "conditions": [Problem.of(problem or Warn(note))]}
-
-
-def _with_removals(wanted: Mapping[str, object], written: object) -> dict[str, object]:
-    """*wanted* as a merge patch that also removes the keys which were *written* before and are not in it."""
-    before = written if isinstance(written, Mapping) else {}
-    kept = {key: _with_removals(value, before.get(key)) if isinstance(value, Mapping) else value for key, value in wanted.items()}
-    return dict.fromkeys(before) | kept

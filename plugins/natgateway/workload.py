@@ -16,7 +16,7 @@ import msgspec
 from ovnloom.plugins.natgateway import bgp
 from ovnloom.plugins.natgateway.external import definition_of
 from ovnloom.plugins.natgateway.gateways import Gateway
-from ovnloom.plugins.natgateway.model import EXTERNAL, GATEWAY_OF_POD, GATEWAYS, Toleration, addresses_in
+from ovnloom.plugins.natgateway.model import EXTERNAL, GATEWAY_OF_POD, GATEWAYS, addresses_in
 from ovnloom.plugins.natgateway.settings import NatGatewayConfig
 from ovnloom.sdk import STATEFULSETS, Kind, ManagedObject, StatefulSet, View
 from ovnloom.sdk.names import (
@@ -34,6 +34,7 @@ from ovnloom.sdk.uplinks import member_labels
 from ovnloom.sdk.workloads import (
     DEPLOYMENTS,
     TEMPLATE_HASH,
+    Toleration,
     Workload,
     container_security,
     owned,

@@ -15,11 +15,7 @@ S = TypeVar("S", bound=msgspec.Struct)
 
 
 def keep_valid_spec(key: Key, spec: msgspec.Struct) -> Annotations:
-    """Stores *spec* on the object *key*, for as long as ``desired_state`` returns this.
-
-    Core keeps the rows of an invalid object unchanged. A gateway must still fail over, so its plugin reports errors with ``view.warn``
-    instead of ``validate``, and renders the ``last_valid_spec``.
-    """
+    """Stores *spec* on the object *key*, for as long as ``desired_state`` returns this. See ``non_blocking``."""
     values = {name: getattr(spec, attribute) for attribute, name, default in _fields(type(spec)) if getattr(spec, attribute) != default}
     return Annotations(key, {APPLIED_SPEC: msgspec.json.encode(values).decode()})
 

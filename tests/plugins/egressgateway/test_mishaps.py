@@ -159,3 +159,14 @@ def test_it_is_not_ready_before_the_spare_replicas_are_gone() -> None:
     assert message(cluster) == "2 Pods run, and spec.replicas is 1"
     cluster.delete(PODS, "b", TEAM)
     assert status(cluster)["ready"]
+
+
+@pytest.mark.parametrize(
+    ("toleration", "said"), [({"operator": "exists"}, "operator: 'exists' is unknown"), ({"key": 5}, "Expected `str`")]
+)
+def test_a_toleration_that_the_api_server_would_refuse_is_named(toleration: dict[str, object], said: str) -> None:
+    cluster = prepared(gateway())
+    start(cluster, "a", "n1")
+    cluster.apply(gateway(tolerations=[toleration]))
+    assert "spec.tolerations[0]" in message(cluster) and said in message(cluster)
+    assert hops(cluster) == [{address(cluster, "a")}]

@@ -272,7 +272,7 @@ def test_a_rule_for_addresses_without_a_route_says_so_until_there_is_one(cluster
     apply(cluster, rule, snat("all", "two", "0.0.0.0/0"), fip("db", "two", "10.0.2.5"))
     assert "is in no Subnet of Vpc blue, and gateway gw has no route to it" in note(kind, "far")
     assert {(failure.key.name, failure.reason) for failure in cluster.failures if "no route" in failure.message} == {("far", "NoRoute")}
-    assert "no route" in str(cluster.ask("admission_warnings", kind, "far"))
+    assert "no route" in str(cluster.ask("validate", kind, "far"))
     apply(cluster, gateway(routes=[{"cidr": "10.200.0.0/16", "nextHopIP": "gateway"}]))
     assert not note(kind, "far") and not problem(cluster, kind, "far")
 
