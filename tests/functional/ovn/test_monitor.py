@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 import signal
 
 import pytest
@@ -56,7 +57,7 @@ async def test_it_moves_on_from_a_dead_member_and_from_one_that_is_cut_off(clust
     updates = monitor(cluster.remote(first, second), "OVN_Northbound", {"Logical_Switch": ["name"]}, None)
     assert await anext(updates) == {"Logical_Switch": {}}
     cluster.end(first, signal.SIGKILL)
-    assert await anext(updates) == {"Logical_Switch": {}}  # from the second member
+    assert await asyncio.wait_for(anext(updates), 60) == {"Logical_Switch": {}}  # from the second member
     cluster.end(leader, signal.SIGKILL)
     with pytest.raises(ConnectionError, match=r"connection has ended.*no contact with the other members"):
-        await anext(updates)
+        await asyncio.wait_for(anext(updates), 60)
