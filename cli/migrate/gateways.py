@@ -7,7 +7,7 @@ from concurrent.futures import ThreadPoolExecutor
 from functools import partial
 
 from ovnloom.cli.kubectl_ko.cluster import Cluster, Pod, output
-from ovnloom.cli.migrate import objects, state
+from ovnloom.cli.migrate import egress, objects, state
 from ovnloom.cli.migrate.objects import AGENT, Json
 from ovnloom.cli.migrate.steps import Steps
 
@@ -18,10 +18,20 @@ NODES_AT_ONCE = 20
 
 def replace_gateways(steps: Steps) -> None:
     cluster, replaced = steps.cluster, False
+    if held := egress.held(cluster):
+        steps.say("egress gateways")
+        for namespace in {pod.namespace for pod in held}:
+            _copy_connections(cluster, [pod for pod in held if pod.namespace == namespace])
+    if held or steps.to_kube_ovn or objects.existing(cluster, egress.NO_NEW_PODS):
+        egress.release(cluster, held)
+        names = {(pod.namespace, pod.object["metadata"]["labels"][state.EGRESS_GATEWAY]) for pod in held}
+        steps.wait(lambda: all(_has_replicas(cluster, *name) for name in names), "new Pods of the egress gateways")
+        replaced = True
     for workload in state.gateways(cluster, ours=steps.to_kube_ovn):
         kind, name = objects.identity(workload)
         steps.say(f"gateway {name}")
-        _copy_connections(cluster, workload)
+        selector = _selector(workload["spec"]["selector"]["matchLabels"])
+        _copy_connections(cluster, cluster.pods(selector, namespace=workload["metadata"]["namespace"]))
         objects.delete(cluster, [workload], "--cascade=foreground" if kind == "Deployment" else "--cascade=background")
         steps.wait(partial(_is_replaced, cluster, workload, not steps.to_kube_ovn), f"a new {kind} {name} that is ready")
         replaced = True
@@ -34,7 +44,15 @@ def _is_replaced(cluster: Cluster, old: Json, ours: bool) -> bool:
         return obj["metadata"]["namespace"], obj["metadata"]["name"]
 
     new = [workload for workload in state.gateways(cluster, ours=ours) if place(workload) == place(old)]
-    return any(workload["status"].get("availableReplicas", 0) >= workload["spec"]["replicas"] for workload in new)
+    return any(map(_is_available, new))
+
+
+def _has_replicas(cluster: Cluster, namespace: str, name: str) -> bool:
+    return any(map(_is_available, cluster.objects("deployments", "-n", namespace, "-l", f"{state.EGRESS_GATEWAY}={name}")))
+
+
+def _is_available(workload: Json) -> bool:
+    return bool(workload["status"].get("availableReplicas", 0) >= workload["spec"]["replicas"])
 
 
 def _our_agents(cluster: Cluster) -> list[Pod]:
@@ -45,19 +63,20 @@ def _selector(labels: Json) -> str:
     return ",".join(f"{key}={value}" for key, value in labels.items())
 
 
-def _copy_connections(cluster: Cluster, workload: Json) -> None:
-    """To all nodes on which the next Pod may start."""
-    namespace, labels = workload["metadata"]["namespace"], workload["spec"]["selector"]["matchLabels"]
+def _copy_connections(cluster: Cluster, pods: list[Pod]) -> None:
+    """To all nodes on which their successors may start. The *pods* have one Namespace and one label ``app``."""
+    if not pods:
+        return
     agents, text = {agent.node: agent for agent in _our_agents(cluster)}, ""
-    selector = _selector(objects.pod_spec(workload).get("nodeSelector", {}))
-    nodes = {node["metadata"]["name"] for node in cluster.objects("nodes", "-l", selector)}
-    for pod in cluster.pods(_selector(labels), namespace=namespace):
+    selectors = {_selector(pod.object["spec"].get("nodeSelector", {})) for pod in pods}
+    nodes = {node["metadata"]["name"] for selector in selectors for node in cluster.objects("nodes", "-l", selector)}
+    for pod in pods:
         if agent := agents.get(pod.node):
-            conditions = f"external_ids:pod_name={pod.name}", f"external_ids:pod_namespace={namespace}"
+            conditions = f"external_ids:pod_name={pod.name}", f"external_ids:pod_namespace={pod.namespace}"
             ids = cluster.exec(agent, "ovs-vsctl", "--bare", "--columns=external_ids", "find", "Interface", *conditions)
             if netns := re.search(r"pod_netns=(\S+)", ids):
                 text += cluster.exec(agent, "python3", "-m", "ovnloom.agent.pod_network.connections", netns[1])
-    store = ("sh", "-c", STORE, f"{CONNECTIONS}/{namespace}.{labels['app']}")  # egress gateways share it, one after the other
+    store = ("sh", "-c", STORE, f"{CONNECTIONS}/{pods[0].namespace}.{pods[0].app}")  # egress gateways share it
     commands = (cluster.exec_argv(agent, *store, stdin=True) for node, agent in agents.items() if node in nodes)
     with ThreadPoolExecutor(NODES_AT_ONCE) as pool:
         list(pool.map(partial(output, stdin=text.encode()), commands))

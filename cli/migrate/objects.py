@@ -20,7 +20,7 @@ ROLES = ("ClusterRole", "Role")
 RBAC = ("ServiceAccount", *ROLES, "ClusterRoleBinding", "RoleBinding")
 WEBHOOK = "ValidatingWebhookConfiguration"
 NAT_CONFIG, UNUSED_NAT_KEYS = "ovn-vpc-nat-config", ("image", "bgpSpeakerImage", "apiNadProvider")
-_ACCOUNTS = ("ovn", "ovn-ovs", AGENT, "kube-ovn-app")
+_ACCOUNTS = ("ovn", "ovn-ovs", AGENT, "kube-ovn-app", "vpc-nat-gw")
 _PARTS = (AGENT, CONTROLLER, "kube-ovn-monitor", "kube-ovn-pinger", "kube-ovn-webhook")
 # What Kube-OVN's charts and install.sh create, by kind, besides CRDs. Its ConfigMaps and the Secret kube-ovn-tls stay in use.
 KUBE_OVN_NAMES = {
@@ -142,9 +142,8 @@ def replace_workload(cluster: Cluster, workload: Json) -> None:
     delete(cluster, [workload], "--cascade=orphan")
     labels = [f"{key}={value}" for key, value in workload["spec"]["selector"]["matchLabels"].items()]
     app = workload["spec"]["template"]["metadata"]["labels"]["app"]
-    cluster.kubectl(
-        "label", "pods" if kind == "DaemonSet" else "replicasets", "-n", cluster.namespace, "-l", f"app={app}", "--overwrite", *labels
-    )
+    # Pods too: the scheduler retries a Pod when one ends that its own anti-affinity names, and otherwise only after minutes.
+    cluster.kubectl("label", "pods,replicasets", "-n", cluster.namespace, "-l", f"app={app}", "--overwrite", *labels)
     apply(cluster, [workload | {"spec": workload["spec"] | {"updateStrategy": {"type": "OnDelete"}}} if kind == "DaemonSet" else workload])
 
 

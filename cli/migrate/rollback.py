@@ -5,7 +5,7 @@ from __future__ import annotations
 import json
 import time
 
-from ovnloom.cli.migrate import northbound, objects, state
+from ovnloom.cli.migrate import egress, northbound, objects, state
 from ovnloom.cli.migrate.chart import MANAGED_BY, RELEASE, RELEASE_NAME
 from ovnloom.cli.migrate.gateways import replace_gateways
 from ovnloom.cli.migrate.objects import AGENT, CENTRAL, CONTROLLER, CRD, SWITCH, Json
@@ -74,24 +74,24 @@ def _restore_controller(steps: Steps) -> None:
     cluster = steps.cluster
     if not steps.has_target("Deployment", CONTROLLER):
         steps.stop_controller()
-        _tell_northd(steps, "pause")
+        _tell_northd(steps, ours="pause", theirs="pause")
         copy = northbound.read(cluster)
         northbound.write(cluster, copy, northbound.for_kube_ovn(copy.replica, steps.dnat_rules()))
+        _tell_northd(steps, ours="exit")  # it starts paused now, and throttled: a paused one of OVN 25.03.0 takes a whole CPU
+        egress.hold(cluster)
         _restore_resources(steps)
         objects.apply(cluster, objects.of_kinds(steps.target, "ConfigMap"))
         steps.replace("Deployment", CONTROLLER)
     steps.await_rollout(CONTROLLER)
     steps.wait(lambda: _is_quiet(steps), f"{CONTROLLER} to write its rows")
-    _tell_northd(steps, "resume", only_kube_ovn=True)
+    _tell_northd(steps, theirs="resume")  # Kube-OVN's rows need its own
 
 
-def _tell_northd(steps: Steps, command: str, *, only_kube_ovn: bool = False) -> None:
-    """Ours stays paused: Kube-OVN's rows need its own."""
+def _tell_northd(steps: Steps, *, ours: str = "", theirs: str = "") -> None:
     for pod in steps.cluster.pods(f"app={CENTRAL}"):
-        if objects.is_kube_ovn(pod.object):
-            steps.cluster.exec(pod, "ovn-appctl", "-t", "ovn-northd", command)
-        elif not only_kube_ovn:
-            steps.cluster.exec(pod, *NORTHD, command)
+        program, command = (("ovn-appctl", "-t", "ovn-northd"), theirs) if objects.is_kube_ovn(pod.object) else (NORTHD, ours)
+        if command and (pod.ready or command != "resume"):  # one that starts is not paused
+            steps.cluster.exec(pod, *program, command)
 
 
 def _is_quiet(steps: Steps) -> bool:

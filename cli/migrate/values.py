@@ -21,7 +21,6 @@ KEYS = {
         "--node-local-dns-ip": "networking.NODE_LOCAL_DNS_IP",
         "--enable-lb": "func.ENABLE_LB",
         "--enable-np": "func.ENABLE_NP",
-        "--np-enforcement": "func.NP_ENFORCEMENT",
         "--secure-serving": "func.SECURE_SERVING",
         "--non-primary-cni-mode": "cni_conf.NON_PRIMARY_CNI",
     },
@@ -58,7 +57,6 @@ NETWORK_KEYS = {
 # Features that ovnloom does not have. If one is on, it goes into the values, and the chart refuses it with what to do instead.
 UNSERVED_KEYS = {
     CONTROLLER: {
-        "--enable-external-vpc": "func.ENABLE_EXTERNAL_VPC",
         "--enable-ovn-ipsec": "func.ENABLE_OVN_IPSEC",
         "--enable-ovn-lb-prefer-local": "func.ENABLE_OVN_LB_PREFER_LOCAL",
         "--skip-conntrack-dst-cidrs": "networking.SKIP_CONNTRACK_DST_CIDRS",
@@ -121,6 +119,8 @@ def _values(installation: Sequence[Json]) -> Iterator[tuple[str, Any]]:
     yield "networking.ENABLE_SSL", False
     for name, keys in KEYS.items():
         yield from _translated(settings[name], keys)
+    if "--np-enforcement" in settings[CONTROLLER]:  # the v2 chart adds quotation marks, with which Kube-OVN enforces as standard
+        yield "func.NP_ENFORCEMENT", "lax" if settings[CONTROLLER]["--np-enforcement"] == "lax" else "standard"
     cidr = settings[CONTROLLER].get("--default-cidr", "")
     stack = "dual_stack" if "," in cidr else "ipv6" if ":" in cidr else "ipv4"
     yield "networking.NET_STACK", stack

@@ -16,6 +16,7 @@ import time
 
 INTERVAL = float(sys.argv[4]) if sys.argv[4:] else 0.01
 NUMBER = struct.Struct("!Q")
+NOTABLE = 0.8  # seconds; longer pauses are listed with the time at which they began
 DRAIN = 60.0  # seconds for what is still on its way
 
 
@@ -38,7 +39,7 @@ def hold(address: str, port: int) -> dict[str, object]:
     print("held", flush=True)
     sent = came = 0
     longest, pending, last = 0.0, b"", time.monotonic()
-    due, end = last, 0.0
+    due, end, pauses = last, 0.0, {}
     while not end or (came < sent * NUMBER.size and time.monotonic() < end):
         now = time.monotonic()
         if not end and now >= due:
@@ -52,10 +53,12 @@ def hold(address: str, port: int) -> dict[str, object]:
             if not data:
                 raise ConnectionError("the other side closed the connection")
             now = time.monotonic()
+            if now - last > NOTABLE:
+                pauses[time.strftime("%T", time.gmtime(time.time() - now + last))] = round(now - last, 1)
             longest, last, came = max(longest, now - last), now, came + len(data)
         if sys.stdin in readable:
             end = time.monotonic() + DRAIN
-    return {"sent": sent, "came": came // NUMBER.size, "longest": round(longest, 3)}
+    return {"sent": sent, "came": came // NUMBER.size, "longest": round(longest, 3), "pauses": pauses}
 
 
 def reconnect(address: str, port: int) -> dict[str, object]:
@@ -76,4 +79,7 @@ if __name__ == "__main__":
     if sys.argv[1] == "serve":
         Server(("::", int(sys.argv[2])), Echo).serve_forever()
     client = hold if sys.argv[1] == "hold" else reconnect
-    print(json.dumps(client(sys.argv[2], int(sys.argv[3]))), flush=True)
+    try:
+        print(json.dumps(client(sys.argv[2], int(sys.argv[3]))), flush=True)
+    except OSError as error:
+        raise OSError(f"at {time.strftime('%T', time.gmtime())}: {error!r}") from None

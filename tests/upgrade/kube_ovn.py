@@ -1,7 +1,7 @@
 """Installs the real Kube-OVN on a bare cluster, by its own chart.
 
-``$OVNLOOM_KUBE_OVN_CHART`` is the folder of ``charts/kube-ovn``. ``$OVNLOOM_KUBE_OVN_IMAGES`` has the paths of OCI archives, separated by
-colons, with the two images that the chart names by default.
+``$OVNLOOM_KUBE_OVN_CHART`` is the folder ``charts/kube-ovn`` or ``charts/kube-ovn-v2``. ``$OVNLOOM_KUBE_OVN_IMAGES`` has the paths of OCI
+archives, separated by colons, with the two images that the chart names by default.
 """
 
 from __future__ import annotations
@@ -17,6 +17,7 @@ from ovnloom.sandbox.roots import product_root
 from tests.e2e.cluster import SYSTEM, Cluster, Json
 
 RELEASE, PROVIDER = "kube-ovn", "net1"
+CLUSTER_DNS = "kube-dns.kube-system.svc.cluster.local"
 PARTS = ("ovn-central", "ovs-ovn", "kube-ovn-controller", "kube-ovn-cni", "kube-ovn-pinger", "kube-ovn-monitor")
 # With the userspace datapath, Kube-OVN expects the administrator to make the bridges, as for DPDK. Their devices outlive the switch.
 BRIDGES = f"""
@@ -34,10 +35,18 @@ ovs-appctl -t ovs-vswitchd exit; ovs-appctl -t ovsdb-server exit'
 
 def values(cluster: Cluster) -> Json:
     plan = cluster.plan
-    pinger = {"PINGER_EXTERNAL_ADDRESS": plan.address(OUTSIDE), "PINGER_EXTERNAL_DOMAIN": "kube-dns.kube-system.svc.cluster.local"}
+    pinger = {"PINGER_EXTERNAL_ADDRESS": plan.address(OUTSIDE), "PINGER_EXTERNAL_DOMAIN": CLUSTER_DNS}
     section = "dual_stack" if plan.dual else plan.options.stack
     no_disk = {part: {"limits": {"ephemeral-storage": "0"}} for part in PARTS}  # nodes in containers report none
     return no_disk | {"DISABLE_MODULES_MANAGEMENT": True, "networking": {"IFACE": "br-phy", "NET_STACK": section}, section: pinger}
+
+
+def values_v2(cluster: Cluster) -> Json:
+    parts = ("central", "ovsOvn", "controller", "agent", "pinger", "monitor")
+    found: Json = {part: {"resources": {"limits": {"ephemeral-storage": "0"}}} for part in parts}
+    found["pinger"]["targets"] = {"externalAddresses": {"v4": cluster.plan.address(OUTSIDE)}, "externalDomain": {"v4": CLUSTER_DNS}}
+    found["ovsOvn"]["disableModulesManagement"], found["agent"]["interface"] = True, "br-phy"
+    return found
 
 
 def prepare_node(cluster: Cluster, node: str) -> None:
@@ -57,7 +66,7 @@ def install_kube_ovn(cluster: Cluster) -> None:
     for node in plan.nodes:
         prepare_node(cluster, node)
     cluster.kubectl("label", "node", *plan.masters, "kube-ovn/role=master")
-    (plan.folder / "kube-ovn.yaml").write_text(json.dumps(values(cluster)))
+    (plan.folder / "kube-ovn.yaml").write_text(json.dumps((values_v2 if chart.name.endswith("-v2") else values)(cluster)))
     install.run_helm(plan, "install", RELEASE, str(chart), install.UNCHECKED, f"--values={plan.folder}/kube-ovn.yaml")
     tun = [{"op": "replace", "path": "/spec/template/spec/containers/0/securityContext/privileged", "value": True}]  # for /dev/net/tun
     cluster.kubectl("-n", SYSTEM, "patch", "daemonset/ovs-ovn", "--type=json", "-p", json.dumps(tun))

@@ -127,8 +127,7 @@ def pods(cluster: Cluster) -> dict[str, Pod]:
     return {name: cluster.pod(namespace, name) for name, (namespace, _, _) in PODS.items()}
 
 
-def traffic_of(cluster: Cluster, *, rollback: bool = False) -> Traffic:
-    """In a *rollback* the connections through the egress gateway break."""
+def traffic_of(cluster: Cluster) -> Traffic:
     pod, host = pods(cluster), partial(datacentre.on_host, cluster.plan)
     within = {name: inside(cluster, each) for name, each in pod.items()}
     datacentre.run_folder(cluster.plan, "out").mkdir(exist_ok=True)
@@ -146,8 +145,8 @@ def traffic_of(cluster: Cluster, *, rollback: bool = False) -> Traffic:
         "OvnSnatRule": Path(within["snat"], in_vlan(10, OUTSIDE)),
         "FIP of the NAT gateway": Path(outside, NAT_FIP),
         "SNAT of the NAT gateway": Path(within["nat-snat"], management(OUTSIDE)),
+        "egress gateway": Path(within["egress"], management(OUTSIDE)),
     }
-    paths |= {} if rollback else {"egress gateway": Path(within["egress"], management(OUTSIDE))}
     return Traffic(cluster, paths, {"forbidden by a policy": (pod["stranger"], pod["server"])})
 
 
@@ -234,17 +233,28 @@ def test_takeover(cluster: Cluster) -> None:
 
 def test_rollback(cluster: Cluster) -> None:
     before = addresses(cluster)
-    with traffic_of(cluster, rollback=True).running():
+    with traffic_of(cluster).running():
         migrate(cluster, "rollback")
         check_new_pod(cluster)
-    traffic_of(cluster).await_paths()
     assert addresses(cluster) == before
     assert json.loads(install.run_helm(cluster.plan, "list", "-o", "json"))[0]["name"] == RELEASE
 
 
 def test_each_step_is_interrupted(cluster: Cluster) -> None:
-    with traffic_of(cluster, rollback=True).running():
+    with traffic_of(cluster).running():
         migrate_with_interruptions(cluster, "start")
         check_is_ours(cluster)
         migrate_with_interruptions(cluster, "rollback")
         check_new_pod(cluster)
+
+
+@pytest.mark.parametrize("step", ["node1", "controller"])
+def test_rollback_from_the_middle(cluster: Cluster, step: str) -> None:
+    before = addresses(cluster)
+    with traffic_of(cluster).running():
+        migrate(cluster, "start")  # it stops after the first node
+        if step != "node1":
+            migrate(cluster, "start", f"--stop-after={step}")
+        migrate(cluster, "rollback")
+        check_new_pod(cluster)
+    assert addresses(cluster) == before
