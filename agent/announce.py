@@ -16,7 +16,7 @@ from collections.abc import Iterator
 
 import structlog
 
-from ovnloom.agent.frames import ARP, ETHERTYPE_IPV6, icmpv6
+from ovnloom.agent.frames import ARP, ETHERTYPE_IPV6, RARP, icmpv6
 from ovnloom.agent.veth import PodInterface
 from ovnloom.sdk.internal.kernel import netns
 
@@ -48,6 +48,11 @@ def frames(interface: PodInterface) -> Iterator[bytes]:
 
 def _arp(mac: bytes, address: bytes) -> bytes:
     return _BROADCAST + mac + struct.pack("!HHHBBH", ARP, 1, 0x0800, 6, 4, 1) + mac + address + bytes(6) + address
+
+
+def location(mac: bytes) -> bytes:
+    """A RARP request, as hypervisors send after a migration. Switches learn where *mac* is, and hosts ignore it."""
+    return _BROADCAST + mac + struct.pack("!HHHBBH", RARP, 1, 0x0800, 6, 4, 3) + 2 * (mac + bytes(4))
 
 
 def advertisement(mac: bytes, address: bytes, source: bytes = b"") -> bytes:

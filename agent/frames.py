@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import struct
 
-ARP, ETHERTYPE_IPV6 = 0x0806, 0x86DD
+ARP, RARP, ETHERTYPE_IPV6 = 0x0806, 0x8035, 0x86DD
 _ICMPV6 = 58
 
 

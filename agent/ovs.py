@@ -26,7 +26,7 @@ _COLUMNS = {
     "Open_vSwitch": ["external_ids"],
     "Bridge": ["name", "ports", "mirrors", "external_ids"],
     "Port": ["name", "qos", "trunks"],
-    "Interface": ["name", "type", "mac", "mtu_request", "external_ids", "error", "ofport"],
+    "Interface": ["name", "type", "mac", "mtu_request", "external_ids", "error", "ofport", "bfd_status"],
     "QoS": ["type", "other_config", "queues", "external_ids"],
     "Queue": ["other_config", "external_ids"],
     "Mirror": ["name", "select_all", "select_src_port", "select_dst_port", "output_port", "filter", "external_ids"],
@@ -46,6 +46,7 @@ class Interface:
     external_ids: Mapping[str, str] = field(default_factory=dict)
     mtu_request: int = 0
     number: int = 0  # in OpenFlow; 0: none yet
+    bfd_down: bool = False  # of a tunnel
 
 
 @dataclass(frozen=True, slots=True)
@@ -236,7 +237,8 @@ def _value(table: str, uuid: str, row: Mapping[str, Any]) -> Any:
     if table == "Mirror":
         selected = (row["select_all"], frozenset(elements("select_src_port")), frozenset(elements("select_dst_port")))
         return Mirror(uuid, row["name"], *selected, text("output_port"), ids, text("filter"))
-    return Interface(row["name"], uuid, row["type"], text("mac"), text("error"), ids, sum(elements("mtu_request")), sum(elements("ofport")))
+    mtu, number, bfd_down = sum(elements("mtu_request")), sum(elements("ofport")), row["bfd_status"].get("state", "up") != "up"
+    return Interface(row["name"], uuid, row["type"], text("mac"), text("error"), ids, mtu, number, bfd_down)
 
 
 def add_port(bridge: str, name: str, *, type: str = "", mac: str = "", external_ids: Mapping[str, str]) -> list[Operation]:

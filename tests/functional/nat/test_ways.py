@@ -15,6 +15,7 @@ from typing import Any
 import pytest
 
 from ovnloom.agent import fragments, nat_announcements, stale_connections
+from ovnloom.agent.frames import RARP
 from ovnloom.core.kube.merged_kinds import as_struct
 from ovnloom.plugins.loadbalancer.plugin import LoadBalancerPlugin
 from ovnloom.plugins.nat.plugin import NatPlugin
@@ -468,3 +469,11 @@ async def test_datagrams_pass_an_external_network_with_another_mtu_than_the_pods
     size = max(mtu, 1500) - 60  # one packet for the larger side
     assert [await ask(live.spaces["far"], target, size=size) for target in (*fip, *port)] == [*seen("web", FAR), *seen("dns", FAR)]
     assert [await ask(live.spaces["web"], target, size=size) for target in FAR] == seen("far", fip)
+
+
+async def test_switches_hear_where_a_gateway_port_is(site: Site) -> None:
+    capture, loop = await site.socket("router", socket.AF_PACKET), asyncio.get_running_loop()
+    capture.bind(("external", RARP))
+    await site.live.apply(manifest("Vpc", "blue", enableExternal=True), manifest("Subnet", "inside", vpc="blue", cidrBlock="10.66.0.0/24"))
+    request = await asyncio.wait_for(loop.sock_recv(capture, 99), 30)
+    assert request[8:14].hex(":") == site.live.ovn.world.rows("Logical_Router_Port")["blue-external"]["mac"]
