@@ -7,12 +7,14 @@ from __future__ import annotations
 
 import asyncio
 import sys
+from collections.abc import AsyncIterator
 
 from ovnloom.core.ovn.remote import Tls
 from ovnloom.sdk.internal.ovn.monitor import Conditions, Tables, monitor
 
 COLUMNS = {"Chassis": ["name"], "Port_Binding": ["logical_port", "chassis", "ha_chassis_group"], "HA_Chassis_Group": ["ha_chassis"]}
 STAYS = "cr-exit@"  # the gateway of a centralized Subnet: its connections have the node's address
+ATTEMPTS = 45  # to reach the southbound database, a second apart
 SETTLE = 3.0  # seconds in which all nodes learn of the new gateway
 
 
@@ -25,20 +27,33 @@ def movable_ports(tables: Tables) -> list[str]:
 
 
 async def drain(remote: str, chassis: str, seconds: float, tls: Tls | None) -> None:
-    conditions: Conditions = {"Chassis": [["name", "==", chassis]], "Port_Binding": [["type", "==", "chassisredirect"]]}
     left: list[str] = []
     try:
         async with asyncio.timeout(seconds):
-            async for tables in monitor(remote, "OVN_Southbound", COLUMNS, tls, where=lambda _: conditions):
-                before, left = left, movable_ports(tables)
-                if not left:
+            async for ports in _hosted(remote, chassis, tls):
+                if not ports:
                     break
-                if not before:
-                    print(f"waiting for gateways to leave this node: {', '.join(left)}", flush=True)
+                if not left:
+                    print(f"waiting for gateways to leave this node: {', '.join(ports)}", flush=True)
+                left = ports
     except OSError as error:
-        print(f"the switch is replaced although it may host gateways: {str(error) or 'no other node has taken ' + ', '.join(left)}")
+        why = f"no other node has taken {', '.join(left)}" if left else "the southbound database does not answer"
+        print(f"the switch is replaced although it may host gateways: {str(error) or why}")
     else:
         await asyncio.sleep(SETTLE)  # also if there were none: they may just have left
+
+
+async def _hosted(remote: str, chassis: str, tls: Tls | None) -> AsyncIterator[list[str]]:
+    """An upgrade may restart the only member of ovn-central meanwhile, so it tries again."""
+    conditions: Conditions = {"Chassis": [["name", "==", chassis]], "Port_Binding": [["type", "==", "chassisredirect"]]}
+    for attempts_left in reversed(range(ATTEMPTS)):
+        try:
+            async for tables in monitor(remote, "OVN_Southbound", COLUMNS, tls, where=lambda _: conditions):
+                yield movable_ports(tables)
+        except ConnectionError:
+            if not attempts_left:
+                raise
+            await asyncio.sleep(1)
 
 
 def main(remote: str, chassis: str, seconds: str, *tls: str) -> None:

@@ -16,7 +16,7 @@ import time
 
 INTERVAL = float(sys.argv[4]) if sys.argv[4:] else 0.01
 NUMBER = struct.Struct("!Q")
-NOTABLE = 0.8  # seconds; longer pauses are listed with the time at which they began
+NOTABLE = 0.3  # seconds; longer pauses are listed with the time at which they began
 DRAIN = 60.0  # seconds for what is still on its way
 
 

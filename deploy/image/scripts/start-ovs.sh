@@ -150,8 +150,9 @@ in_background() {
   helpers+=($!)
 }
 start_daemons() { # each replaces that of the Pod before, the switch last: until then it forwards
-  rm -f $RESTORED $T/outcome
+  rm -f $RESTORED $T/outcome $T/deleted
   in_background hear_request
+  ! running ovsdb-server >/dev/null || note_tunnels
   freeze_former_pod && end_daemon ovn-controller && prepare_database && make_database_file || return 1
   [ ! -e $R/handover ] || in_background limit_handover
   # Of the node's name: with an empty disk it is the same chassis again. Another one could not have the tunnels' address, which the old one holds.
@@ -196,6 +197,7 @@ hand_over() { # the daemons run on until the next owner ends them
 await_successor() { # after SIGTERM. The DaemonSet makes the next Pod as soon as this one is being deleted
   [ -e "$STARTED" ] && ((${SUCCESSOR_TIMEOUT:-0} > 0)) && ./probes.py switch live >/dev/null || return 0
   log "the switch runs on for at most $SUCCESSOR_TIMEOUT s, for another Pod to take over"
+  touch $T/deleted
   stopping=$asked
   interruptible nap "$SUCCESSOR_TIMEOUT"
 }

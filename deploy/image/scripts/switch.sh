@@ -57,6 +57,12 @@ accept_small_fragments() { # by default, connection tracking in userspace refuse
 
 # A new switch takes its BFD sessions for down until they are up again, seconds later, and would drop what it has to send to gateways.
 tunnels() { vsctl --bare --columns=name find Interface "bfd_status:forwarding=$1"; } # tunnels true|false: alive or dead
+live_tunnels="" dead_tunnels=""
+note_tunnels() { # a database that restarts forgets their state
+  local live
+  live=$(tunnels true 2>/dev/null) && [ -n "$live" ] || return 0
+  live_tunnels=$live dead_tunnels=$(tunnels false)
+}
 trust_tunnels() { # trust_tunnels PID: those that were alive stay so for a moment
   local name force=(ovs-appctl -T 10 -t "$R/ovs-vswitchd.$1.ctl" bfd/set-forwarding)
   "${force[@]}" true >/dev/null || return 0
@@ -64,13 +70,15 @@ trust_tunnels() { # trust_tunnels PID: those that were alive stay so for a momen
   { nap $BFD_COMES_UP && "${force[@]}" normal >/dev/null; } &
 }
 drain_gateways() { # before the switch is taken from another Pod. Kube-OVN's controller would not move them
+  local seconds=${DRAIN_TIMEOUT:-90}
   running ovs-vswitchd >/dev/null && running ovsdb-server >/dev/null && has_table ovnloom && [ -n "$(tunnels true)" ] || return 0
+  [ ! -e $T/deleted ] || seconds=8 # the old Pod does not wait much longer
   choose_certificate
-  interruptible python3 -m ovnloom.agent.drain "$(southbound)" "$(<$C/system-id.conf)" "${DRAIN_TIMEOUT:-90}" "${TLS[@]#*=}" || true
+  interruptible python3 -m ovnloom.agent.drain "$(southbound)" "$(<$C/system-id.conf)" "$seconds" "${TLS[@]#*=}" || true
 }
 
 prepare_switch() {
-  live_tunnels=$(tunnels true) dead_tunnels=$(tunnels false)
+  note_tunnels
   rm -f $RESTORED
   give_nics_back || true
   match_northd false || true # it must give this switch flows; on a full disk nothing can be written, and the switch must start

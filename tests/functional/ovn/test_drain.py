@@ -46,6 +46,16 @@ async def test_it_does_not_wait_for_one_that_stays(ovn: Ovn, capsys: pytest.Capt
     assert not capsys.readouterr().out
 
 
+async def test_it_waits_for_a_database_that_restarts(ovn: Ovn, capsys: pytest.CaptureFixture[str]) -> None:
+    host(ovn, "cr-blue", "here")
+    ovn.end("sb")
+    draining = asyncio.create_task(drain.drain(ovn.remote("sb"), "here", PATIENCE, None))
+    await asyncio.wait([draining], timeout=0.2)
+    ovn.serve("sb")
+    await draining
+    assert not capsys.readouterr().out
+
+
 async def test_it_gives_up_and_says_so(ovn: Ovn, capsys: pytest.CaptureFixture[str]) -> None:
     host(ovn, "cr-blue", "here", "there")
     await drain.drain(ovn.remote("sb"), "here", 0.5, None)
