@@ -22,6 +22,7 @@ from ovnloom.sdk.internal.pod_fields import Toleration, pod_field_errors
 from ovnloom.sdk.names import COREFILE, COREFILE_DIGEST, FRR_CONFIG, VNI
 
 __all__ = [
+    "DAEMON_SETS",
     "DEPLOYMENTS",
     "TEMPLATE_HASH",
     "Deployment",
@@ -30,6 +31,7 @@ __all__ = [
     "container_security",
     "filter_note",
     "filtered_by",
+    "nodes_roll_out",
     "owned",
     "owner_reference",
     "pod_field_errors",
@@ -146,6 +148,31 @@ class Deployment(Workload):
 
 
 DEPLOYMENTS: Kind[Deployment] = Kind("apps", "v1", "deployments", "Deployment", Deployment, render_if=lambda deployment: False)
+
+
+class DaemonSetStatus(Fields):
+    observed_generation: int = 0
+    desired_number_scheduled: int = 0
+    updated_number_scheduled: int = 0
+    number_unavailable: int = 0
+
+
+class DaemonSet(Object):
+    status: DaemonSetStatus = DaemonSetStatus()
+
+
+DAEMON_SETS: Kind[DaemonSet] = Kind("apps", "v1", "daemonsets", "DaemonSet", DaemonSet, render_if=lambda daemon_set: False)
+
+
+def nodes_roll_out(view: View, namespace: str) -> bool:
+    """Whether the switch or the agent of a node is yet to be replaced, or is down. Reads the ``DAEMON_SETS`` in ovnloom's *namespace*."""
+    return any(
+        one.status.observed_generation < one.metadata.generation
+        or one.status.updated_number_scheduled < one.status.desired_number_scheduled
+        or one.status.number_unavailable > 0
+        for name in ("ovs-ovn", "kube-ovn-cni")
+        if (one := view.get(DAEMON_SETS, name, namespace))
+    )
 
 
 def owner_reference(kind: Kind[Any], owner: Object) -> dict[str, object]:

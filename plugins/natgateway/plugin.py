@@ -66,7 +66,7 @@ from ovnloom.sdk.forwarded import PEERED_VPCS, SUBNETS_BY_BALANCING
 from ovnloom.sdk.names import ANNOTATION, LONGEST_LABEL, NO_ATTACHMENT, truncate_with_hash
 from ovnloom.sdk.routes import ROUTED_VPCS
 from ovnloom.sdk.uplinks import VLANS
-from ovnloom.sdk.workloads import DEPLOYMENTS
+from ovnloom.sdk.workloads import DAEMON_SETS, DEPLOYMENTS
 
 CONFIG_MAP_NAMES = (config.SETTINGS_MAP, config.ENABLE_MAP)
 
@@ -84,9 +84,10 @@ class NatGatewayPlugin(Plugin):
     def resource_kinds(self) -> Iterable[Kind[Object]]:
         config_maps = replace(CONFIG_MAPS, namespace=self.cluster.namespace, render_if=lambda one: one.metadata.name in CONFIG_MAP_NAMES)
         pods = replace(PODS, indexes={**PODS.indexes, replicas.INDEX: replicas.gateway_of_pod})
+        daemon_sets = replace(DAEMON_SETS, namespace=self.cluster.namespace)
         read = [NAMESPACES, CONDITIONED_NODES, NETWORK_ATTACHMENT_DEFINITIONS, workload.STATEFUL_SETS, DEPLOYMENTS, VLANS]
         networks = [ROUTED_VPCS, PEERED_VPCS, SUBNETS_BY_BALANCING]
-        return [*networks, config_maps, QOS_POLICIES, GATEWAYS, EIPS, *RULES.values(), *read, pods, IPS]
+        return [*networks, config_maps, QOS_POLICIES, GATEWAYS, EIPS, *RULES.values(), *read, daemon_sets, pods, IPS]
 
     @hookimpl
     def validate(self, obj: Object, view: View) -> Iterable[str]:
@@ -174,7 +175,7 @@ class NatGatewayPlugin(Plugin):
             name = f"{foreign.kind} {spec.namespace}/{gateway.applied.workload_name}"
             view.warn(f"{name} is not ovnloom's and stays as it is; delete it, and ovnloom makes its own", "WorkloadExists")
         else:
-            yield workload.workload(gateway, self.config, view)
+            yield workload.workload(gateway, self.config, view, self.cluster.namespace)
             if not (errors or spec.lan_ip or spec.replicated):
                 leases = (replica.lease for replica in pods if replica.lease and replica.lease.port == gateway.applied.single_pod_port)
                 yield from (SpecDefault(key, "lanIp", lease.addresses[0]) for lease in leases if lease.subnet == spec.subnet)

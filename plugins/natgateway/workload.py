@@ -37,6 +37,7 @@ from ovnloom.sdk.workloads import (
     Toleration,
     Workload,
     container_security,
+    nodes_roll_out,
     owned,
     owner_reference,
     rolling_update,
@@ -73,7 +74,19 @@ def foreign_kind(gateway: Gateway, view: View) -> Kind[Any] | None:
     return foreign
 
 
-def workload(gateway: Gateway, settings: NatGatewayConfig, view: View) -> ManagedObject:
+def workload(gateway: Gateway, settings: NatGatewayConfig, view: View, system_namespace: str) -> ManagedObject:
+    """A new image alone waits until the nodes are upgraded: a failover needs a standby, and agents and switches that run."""
+    existing = view.get(kind_for(gateway), gateway.applied.workload_name, gateway.spec.namespace)
+    images = {container.image for container in existing.spec.template.spec.containers} - {settings.image} if existing else set()
+    if existing and images and existing.spec.replicas == gateway.spec.replicas and nodes_roll_out(view, system_namespace):
+        unchanged, template_hash = _workload(gateway, settings.model_copy(update={"image": images.pop()}), view)
+        if template_hash == existing.spec.template.metadata.annotations.template_hash:
+            return unchanged
+    return _workload(gateway, settings, view)[0]
+
+
+def _workload(gateway: Gateway, settings: NatGatewayConfig, view: View) -> tuple[ManagedObject, str]:
+    """With the hash of its template."""
     kind, name, namespace = kind_for(gateway), gateway.applied.workload_name, gateway.spec.namespace
     labels = {"app": name, LABEL: "true"}
     node_labels = member_labels(gateway.lan, view) | member_labels(gateway.external, view)
@@ -87,7 +100,7 @@ def workload(gateway: Gateway, settings: NatGatewayConfig, view: View) -> Manage
         spec |= {"strategy": rolling_update(surge=False), "minReadySeconds": 3}
     else:  # else a Pod that cannot start would keep the corrected one from replacing it
         spec |= {"podManagementPolicy": "Parallel", "serviceName": name}
-    return owned(kind, namespace, name, owner_reference(GATEWAYS, gateway.obj), spec, labels)
+    return owned(kind, namespace, name, owner_reference(GATEWAYS, gateway.obj), spec, labels), annotations[TEMPLATE_HASH]
 
 
 def _annotations(gateway: Gateway) -> dict[str, str]:

@@ -368,3 +368,21 @@ def test_the_standby_takes_over_before_the_switch_of_the_active_node_restarts(pa
     ovn_reaches_first(pair, "c2")
     pair.delete(PODS, "ovs-ovn-n1-old", SYSTEM)
     assert active(pair) == "b"
+
+
+@pytest.mark.parametrize("edited", [False, True])
+def test_a_new_image_alone_waits_until_the_nodes_are_upgraded(edited: bool) -> None:
+    def switches(updated: int) -> dict[str, Any]:
+        status = {"observedGeneration": 99, "desiredNumberScheduled": 3, "updatedNumberScheduled": updated}
+        return {"apiVersion": "apps/v1", "kind": "DaemonSet", "metadata": {"name": "ovs-ovn", "namespace": SYSTEM}, "status": status}
+
+    def image() -> str:
+        return str(cluster.get(STATEFUL_SETS, WORKLOAD, SYSTEM).spec.template.spec.containers[0].image)
+
+    cluster = serving(switches(1))
+    [plugin] = (plugin for plugin in cluster.plugins.plugins if plugin.name == "natgateway")
+    plugin.config = plugin.config.model_copy(update={"image": "example.com/ovnloom:2"})
+    cluster = cluster.restarted()
+    assert image() == "ovnloom" and not cluster.writes
+    cluster.apply(gateway(lanIp="10.0.1.254,fd00:1::254", selector=["role: edge"]) if edited else switches(3))
+    assert image() == "example.com/ovnloom:2"
