@@ -5,23 +5,18 @@
 
 from __future__ import annotations
 
-import json
 import os
 from collections.abc import Iterator
-from uuid import uuid4
 
 import pytest
 
-from ovnloom.sandbox import build, install, store, teardown
-from ovnloom.sandbox.cluster import boot_bare
-from ovnloom.sandbox.container import Machine
+from ovnloom.sandbox import install
 from ovnloom.sandbox.paths import default_cache
-from ovnloom.sandbox.plan import Options, make_plan
-from ovnloom.sandbox.progress import Board
+from ovnloom.sandbox.plan import Options
 from ovnloom.sdk.workloads import TEMPLATE_HASH
-from tests.e2e.cluster import SYSTEM, TOOLS, Cluster, Json, ping, pod_spec
+from tests.e2e.cluster import SYSTEM, Cluster, Json
 from tests.e2e.test_outages import EGRESS, NAT, OVN, Scene, custom, scene
-from tests.upgrade.released import Release, build_release
+from tests.upgrade.released import UPGRADE, Release, build_release, check_after, running
 
 __all__ = ["scene"]
 pytestmark = pytest.mark.node
@@ -34,19 +29,8 @@ def release() -> Release:
 
 @pytest.fixture(scope="module")
 def cluster(release: Release, tmp_path_factory: pytest.TempPathFactory) -> Iterator[Cluster]:
-    plan, board = make_plan(default_cache(), f"t{uuid4().hex[:8]}", Options()), Board()
-    values = tmp_path_factory.mktemp("release") / "values.yaml"
-    values.write_text(json.dumps({"global": {"images": {"kubeovn": {"tag": release.tag}}}}))
-    build.build_all(plan, board, install=False)
-    try:
-        boot_bare(plan, board)
-        for node in plan.nodes:
-            store.import_archive(Machine(plan, node), release.image)
-            Cluster(plan).on(node, "cp", "/usr/lib/cni/loopback", "/usr/lib/cni/portmap", "/opt/cni/bin")  # 0.1 does not install them
-        install.install(plan, board, values, chart=release.chart)
-        yield Cluster(plan)
-    finally:
-        teardown.down(plan)
+    with running(release, Options(), tmp_path_factory.mktemp("release")) as made:
+        yield made
 
 
 @pytest.fixture(scope="module")
@@ -82,18 +66,13 @@ def switch_to(scene: Scene, tag: str, *helm: str, connected: tuple[str, ...] = (
         cluster.eventually(all_have_it, f"gateways with the image {tag}", 300)
         scene.wait_for_replicas()
         scene.check()
-    install.check_pods(cluster.plan)
-    [new] = cluster.run_pods("default", pod_spec("default", f"after-{helm[0]}", node="node2", image=TOOLS, command=("sleep", "infinity")))
-    cluster.inside(new, *ping(cluster.pod("default", "a1").addresses["4"]))
-    status = ("-n", SYSTEM, "exec", "deployment/kube-ovn-controller", "--", "ovnloom", "status")
-    cluster.eventually(lambda: "Nothing is wrong." in cluster.kubectl(*status), "a status without problems")
+    check_after(cluster, helm[0])
 
 
 @pytest.mark.usefixtures("dns")
 def test_upgrade(scene: Scene) -> None:
     before = templates(scene.cluster)
-    arguments = (install.RELEASE, str(install.CHART), "--reset-then-reuse-values", "--set=global.images.kubeovn.tag=dev")
-    switch_to(scene, "dev", "upgrade", *arguments)
+    switch_to(scene, "dev", *UPGRADE)
     assert len(before) == 3
     assert templates(scene.cluster) == before, "a change of a template replaces the Pods"
 
