@@ -187,7 +187,9 @@ def rehearse(dry_run: DryRun, report: Report) -> None:
     database.commit(northbound.vendor_marks(database.replica, {key.name for key in dnat_rules}))
     for name in adjustments.unlabelled_gateways([plain(node) for node in dry_run.caches[NODES.resource].all()], database.replica):
         dry_run.put({"apiVersion": "v1", "kind": "Node", "metadata": {"name": name, "labels": {adjustments.GATEWAY_LABEL: "true"}}})
-        report.differences.append(Finding(f"Node {name}", f"it is a gateway, and gets the label {adjustments.GATEWAY_LABEL}=true back"))
+        report.differences.append(
+            Finding(f"Node {name}", f"it is a gateway, and gets {adjustments.GATEWAY_LABEL}=true back, which Kube-OVN has cleared")
+        )
     before = {row.uuid: row.table for row in northbound.rows(database.replica) if row.is_inherited}
     addresses = _pod_addresses(dry_run)
     dry_run.settle()
@@ -242,12 +244,15 @@ def as_text(report: Report) -> Iterator[str]:
     if report.kept:
         yield from ("", "Taken over as they are", "  " + ", ".join(f"{count} {kind}" for kind, count in sorted(report.kept.items())))
         yield "  northbound rows: " + ", ".join(f"{count} {fate}" for fate, count in report.rows.items())
+        yield from ["  those that are left go with the gateways of Kube-OVN, unless they are named below"] if report.rows["left"] else ()
     yield from _section("Different afterwards", report.differences)
     yield from ("", "Values for the chart", *(f"  {line}" for line in yaml.safe_dump(report.values).splitlines()))
     yield from _section("To fix first", report.blockers)
     yield from (
         "",
-        "The cluster cannot be taken over yet." if report.blockers else "The cluster can be taken over: kubectl ko migrate start",
+        "The cluster cannot be taken over yet."
+        if report.blockers
+        else "The cluster can be taken over: run `migrate start` with these options.",
     )
 
 

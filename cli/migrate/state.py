@@ -91,7 +91,8 @@ class Progress:
         return cls(bool(objects.get(cluster, "secret", SECRET)), nodes(cluster), *parts, left, bool(releases(cluster, "status=deployed")))
 
     def lines(self) -> Iterator[str]:
-        yield f"takeover    {'complete' if self.release else 'started, or being rolled back' if self.started else 'not started'}"
+        partial = "partial; continue with `migrate start` or `migrate rollback`"
+        yield f"takeover    {'complete' if self.release else partial if self.started else 'none'}"
         changing = [name for name, whose in self.nodes.items() if whose == CHANGING]
         done = sum(whose == OURS for whose in self.nodes.values())
         yield f"nodes       {done} of {len(self.nodes)} run ovnloom" + (
