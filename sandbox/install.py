@@ -76,12 +76,12 @@ def upgrade(plan: Plan, board: Board) -> dict[str, str]:
     return facts(plan)
 
 
-def bed_values(plan: Plan) -> str:
+def bed_values(plan: Plan, template: Path = VALUES) -> str:
     """`sandbox/values.yaml` for this cluster. One of machines alone gets the chart's defaults."""
     section = "dual_stack" if plan.dual else plan.options.stack
     facts = {"stack": section, "pods": plan.pods, "services": plan.services, "dns": plan.dns, "outside": plan.address(OUTSIDE)}
     facts |= {"datapath": "system" if plan.machines else "netdev", "neighbor": plan.first("neighborAddress", "neighborIpv6Address")}
-    values = Template(VALUES.read_text() if plan.containers else DEFAULTS).substitute(facts)
+    values = Template(template.read_text() if plan.containers else DEFAULTS).substitute(facts)
     if plan.options.beside:  # the nodes of both beds have the same names
         join = plan.families("100.65.0.0/16", "fd00:100:65::/112")
         values = values.replace("\nnetworking:\n", f"\nnetworking:\n  CLUSTER_NAME: {plan.name}\n")

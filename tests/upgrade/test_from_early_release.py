@@ -5,6 +5,7 @@ from __future__ import annotations
 import subprocess
 from collections.abc import Iterator
 from contextlib import ExitStack
+from functools import partial
 from pathlib import Path as File
 
 import pytest
@@ -28,7 +29,7 @@ def revision(request: pytest.FixtureRequest) -> str:
 @pytest.fixture
 def cluster(revision: str, monkeypatch: pytest.MonkeyPatch, tmp_path: File) -> Iterator[Cluster]:
     release = build_release(default_cache(), revision)
-    monkeypatch.setattr(install, "VALUES", release.chart.parents[1] / "sandbox/values.yaml")
+    monkeypatch.setattr(install, "bed_values", partial(install.bed_values, template=release.chart.parents[1] / "sandbox/values.yaml"))
     with running(release, Options(stack="ipv4"), tmp_path) as made, ExitStack() as stack:
         stack.callback(stack.enter_context(subprocess.Popen(made.outside_argv(*ECHO))).kill)
         yield made
