@@ -70,6 +70,12 @@ def install_kube_ovn(cluster: Cluster) -> None:
     install.run_helm(plan, "install", RELEASE, str(chart), install.UNCHECKED, f"--values={plan.folder}/kube-ovn.yaml")
     tun = [{"op": "replace", "path": "/spec/template/spec/containers/0/securityContext/privileged", "value": True}]  # for /dev/net/tun
     cluster.kubectl("-n", SYSTEM, "patch", "daemonset/ovs-ovn", "--type=json", "-p", json.dumps(tun))
+    cluster.kubectl("-n", SYSTEM, "rollout", "status", "daemonset/ovs-ovn", install.timeout(plan))
+    for pod in cluster.all("pod", SYSTEM, "-lapp=ovs"):  # it has restored the empty tables of a switch that could not open that device
+        for bridge in ("br-phy", f"br-{PROVIDER}"):
+            cluster.kubectl(
+                "-n", SYSTEM, "exec", pod["metadata"]["name"], "--", "ovs-ofctl", "add-flow", bridge, "priority=0,actions=NORMAL"
+            )
     install.wait_nodes(plan)
     install.apply_manifests(plan)
     install.wait_pods(plan)
