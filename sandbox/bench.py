@@ -21,6 +21,7 @@ from ovnloom.sandbox.progress import Board
 from ovnloom.sandbox.teardown import end_space
 
 DRIVER = CHECKOUT / "tests" / "bench" / "bench.py"
+CRDS = "deploy/chart/templates/crds.yaml"
 WRITES = frozenset({"POST", "PUT", "PATCH", "DELETE"})
 # The runs of a plain `./loom bench`: name -> the driver's arguments.
 DEFAULT = {
@@ -32,8 +33,11 @@ DEFAULT = {
 OURS = "-m ovnloom.cli.main"
 
 
-def controller(cache: Cache, program: str = OURS) -> str:
-    """The command line the driver starts; {…} is filled in by it. The files and the Python are those of the product's image."""
+def controller(cache: Cache, program: str = OURS, checkout: Path = CHECKOUT) -> str:
+    """The command line the driver starts; {…} is filled in by it. The files and the Python are those of the product's image.
+
+    Another *checkout*, in the folder ``bench`` of the cache, brings its own code.
+    """
     made = product.current(cache)
     assert made
     scratch = cache.images / "product" / "scratch"
@@ -41,8 +45,9 @@ def controller(cache: Cache, program: str = OURS) -> str:
     inside = (
         f"unshare -m sh {HERE}/programs/inside.sh {product.unpacked(cache, made)} {scratch} / {DRIVER.parent} {cache.top}/bench {{home}} --"
     )
-    options = "--kubeconfig={kubeconfig} --nb={nb} --sb={sb} --log={home}/controller.log"
-    return f"{inside} /opt/ovnloom/bin/python -P {program} controller {options}"
+    options = "--kubeconfig={kubeconfig} --nb={nb} --sb={sb} --tls={tls} --log={home}/controller.log"
+    code = "" if checkout == CHECKOUT else f"env PYTHONPATH={checkout} "
+    return f"{inside} {code}/opt/ovnloom/bin/python -P {program} controller {options}"
 
 
 @contextmanager
@@ -70,16 +75,26 @@ def bench(plan: Plan, board: Board, arguments: list[str], *, install: bool) -> b
     return not any(result.get("error") for result in results.values())
 
 
-def drive(plan: Plan, board: Board, name: str, words: list[str], *, driver: Path = DRIVER, program: str = OURS) -> dict[str, Any]:
+def drive(
+    plan: Plan,
+    board: Board,
+    name: str,
+    words: list[str],
+    *,
+    driver: Path = DRIVER,
+    program: str = OURS,
+    command: str = "",
+    crds: Path = CHECKOUT / CRDS,
+) -> dict[str, Any]:
     """One run of the driver; its JSON, which stays in the cache. Raises ``CommandFailed`` when it leaves none."""
     folder = plan.cache.top / "bench"
     home, out, log = folder / "home", folder / f"{name}.json", folder / f"{name}.log"
     home.mkdir(parents=True, exist_ok=True)
     out.unlink(missing_ok=True)
-    crds = folder / "crds.yaml"
-    crds.write_text((CHECKOUT / "deploy/chart/templates/crds.yaml").read_text().partition("{{-")[0])
+    plain = folder / "crds.yaml"
+    plain.write_text(crds.read_text().partition("{{-")[0])
     places = ["--home", str(home), "--bin", str(plan.bin), "--root", str((plan.cache.roots / "product").resolve()), "--out", str(out)]
-    extra = ["--controller", controller(plan.cache, program), "--logs", str(folder / f"{name}-logs"), "--crds", str(crds)]
+    extra = ["--controller", command or controller(plan.cache, program), "--logs", str(folder / f"{name}-logs"), "--crds", str(plain)]
     argv = [*MORTAL, "ip", "netns", "exec", plan.space("bench"), sys.executable, str(driver), *words, *places, *extra]
     environment = {key: value for key, value in os.environ.items() if key not in ("POD_NAME", "POD_IP")}
     with board.live(), board.step(f"bench {' '.join(words)}", log), log.open("w") as sink:

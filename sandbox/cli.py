@@ -19,6 +19,7 @@ from ovnloom.sandbox import dev as dev_loop
 from ovnloom.sandbox import install as chart
 from ovnloom.sandbox import package as packages
 from ovnloom.sandbox import scale as bench_scale
+from ovnloom.sandbox import whole as bench_whole
 from ovnloom.sandbox.command import CommandFailed
 from ovnloom.sandbox.container import Machine
 from ovnloom.sandbox.download import NotPublished
@@ -268,10 +269,10 @@ def conformance(
 def bench(context: typer.Context) -> None:
     """The control plane under load, without kubelets; arguments go to tests/bench/bench.py, without any: 1,000 pods, twice.
 
-    `bench scale` makes the large runs; `bench scale --help` says which.
+    `bench scale` makes the large runs, and `bench whole` measures OVN too. Each has its own --help.
     """
-    if context.args[:1] == ["scale"]:
-        large(context.args[1:], prog_name="loom bench scale")
+    if context.args[:1] in (["scale"], ["whole"]):
+        large(context.args, prog_name="loom bench")
     if context.args == ["--help"]:
         typer.echo(context.get_help())
         return
@@ -288,7 +289,7 @@ large = typer.Typer(add_completion=False)
 
 @large.command()
 def scale(
-    only: Annotated[str, typer.Option(help="Parts to run, separated by commas: pods, matrix, policies, soak, profile.")] = ",".join(
+    only: Annotated[str, typer.Option(help="Parts to run, separated by commas: pods, matrix, policies, soak, large, profile.")] = ",".join(
         bench_scale.PARTS
     ),
     sizes: Annotated[str, typer.Option(help="Number of pods.")] = "1000,5000,10000",
@@ -310,6 +311,27 @@ def scale(
         raise typer.Exit(1)
     if page:
         scale_page.write(results)
+
+
+@large.command()
+def whole(
+    sizes: Annotated[str, typer.Option(help=f"Numbers of Pods, of {', '.join(map(str, bench_whole.SIZES))}.")] = "1000,5000",
+    beside: Annotated[str, typer.Option(help="A commit to measure in turns with this checkout.")] = "",
+    controller: Annotated[str, typer.Option(help="Another controller to measure: a command line as in tests/bench/README.md.")] = "",
+    crds: Annotated[Path | None, typer.Option(exists=True, dir_okay=False, help="The CRDs of that controller.")] = None,
+    raft: Annotated[bool, typer.Option("--raft", help="Three members for each database, TLS, and a relay for the node.")] = False,
+    rounds: Annotated[int, typer.Option(min=1, max=10, help="How often each single change is made.")] = 3,
+    churn: Annotated[int, typer.Option(min=0, help="Seconds of rolling updates with 20 new Pods a second.")] = 60,
+) -> None:
+    """What a change costs on its whole way: the controller, the databases, ovn-northd and the switch of one node."""
+    if not set(sizes.split(",")) <= set(map(str, bench_whole.SIZES)):
+        raise typer.BadParameter(f"choose from {', '.join(map(str, bench_whole.SIZES))}", param_hint="--sizes")
+    plan, sides = plan_of(DEFAULT_NAME), [bench_whole.Side("this")]
+    sides += [bench_whole.of_commit(plan.cache, beside)] if beside else []
+    sides += [bench_whole.Side("other", command=controller, crds=crds)] if controller else []
+    options = [f"--rounds={rounds}", f"--churn={churn}", *(["--raft"] if raft else [])]
+    if not bench_whole.measure(plan, Board(), sides, numbers(sizes), options):
+        raise typer.Exit(1)
 
 
 @app.command()

@@ -16,7 +16,7 @@ from ovnloom.sandbox.progress import Board
 
 DRIVER = CHECKOUT / "tests" / "bench" / "scale.py"
 PROFILED = CHECKOUT / "tests" / "bench" / "profiled.py"
-PARTS = ("pods", "matrix", "policies", "soak", "profile")
+PARTS = ("pods", "matrix", "policies", "soak", "large", "profile")
 
 
 class Choice(NamedTuple):
@@ -42,6 +42,8 @@ def runs(choice: Choice) -> Iterator[tuple[str, list[str]]]:
         yield "policies", ["policies", "--policies", str(choice.policies), "--peers", str(choice.peers)]
     if "soak" in choice.parts:
         yield "soak", ["soak", "--cycles", str(choice.cycles)]
+    if "large" in choice.parts:
+        yield "large", ["large", "--pods", str(max(choice.sizes)), "--nodes", str(max(*choice.sizes, 50) // 50), "--subnets", "20"]
     if "profile" in choice.parts:
         yield "profile", ["pods", "--sizes", str(min(choice.sizes)), "--subnets", "20"]
 
@@ -95,7 +97,7 @@ def rows(results: Mapping[str, Any]) -> Iterator[tuple[str, str, str]]:
     for name, result in results.items():
         if error := result.get("error"):
             yield name, "error", error
-        figures = {"pods": _pods, "matrix": _matrix, "policies": _policies, "soak": _soak}[result["scenario"]]
+        figures = {"pods": _pods, "matrix": _matrix, "policies": _policies, "soak": _soak, "large": _large}[result["scenario"]]
         yield from ((name, measure, value) for measure, value in figures(result))
         yield from ((name, f"CPU: {stage}", f"{share:.0%}") for stage, share in result.get("stages", {}).items())
 
@@ -103,6 +105,20 @@ def rows(results: Mapping[str, Any]) -> Iterator[tuple[str, str, str]]:
 def chunks(result: Mapping[str, Any]) -> dict[int, Mapping[str, Any]]:
     """The counted blocks of a run of pods, by how many there were at their end."""
     return {int(label.rpartition("_")[2]): block for label, block in result.items() if label.startswith("pods_")}
+
+
+def _large(result: Mapping[str, Any]) -> Iterator[tuple[str, str]]:
+    if "singles_ms" in (burst := result.get("burst", {})):
+        yield "peak RSS, MB", f"{burst['memory']['peak_mb']:.0f}"
+        yield "burst: longest wait of its Pods, ms", f"{burst['latency_ms']['P3_routed']['max']:.0f}"
+        yield "burst: of another Namespace's, ms", f"{burst['singles_ms']['max']:.0f}"
+        yield "burst: most places that a Pod lost", str(burst["overtaken_by"])
+    if "idle_s" in (restart := result.get("restart", {})):
+        yield "restart: seconds until idle", str(restart["idle_s"])
+        yield "restart: writes and transactions", str(writes(restart) + restart["nb"]["transactions"])
+        yield "restart: peak RSS, MB", f"{restart['memory']['peak_mb']:.0f}"
+    if "failover_s" in result:
+        yield "failover: seconds until a new Pod is served", str(result["failover_s"])
 
 
 def _pods(result: Mapping[str, Any]) -> Iterator[tuple[str, str]]:

@@ -18,9 +18,10 @@ from typing import Any
 
 import bench
 from bench import Bench, gather
-from wire import now
+from wire import now, process
 
 CHUNK = 1000  # pods that are made at once: the CPU per pod is that of the last chunk before a size is reached
+BURST = 5000
 POLICIES = "/apis/networking.k8s.io/v1/namespaces/{}/networkpolicies"
 ROWS = ("Logical_Router_Policy", "Logical_Router_Static_Route", "Port_Group", "Address_Set", "ACL", "Logical_Switch_Port")
 
@@ -124,7 +125,46 @@ async def soak(b: Bench, a: argparse.Namespace) -> None:
             b.at.pop(key, None)
 
 
-SCENARIOS = {f.__name__: f for f in (pods, matrix, policies, soak)}
+async def large(b: Bench, a: argparse.Namespace) -> None:
+    """--pods on --nodes. The last come as a burst in one Namespace, beside single Pods of another. Then a cold restart, and a failover."""
+    await b.boot(a.nodes, a.subnets)
+    burst, singles = [f"b0/burst{i}" for i in range(min(BURST, a.pods))], list[str]()
+    for first in range(0, a.pods - len(burst), BURST):
+        keys = {i: f"b{i % a.subnets}/p{i}" for i in range(first, min(first + BURST, a.pods - len(burst)))}
+        await gather(32, (functools.partial(b.create, key, None, i) for i, key in keys.items()))
+        await b.routed([*keys.values()])
+    running = asyncio.create_task(b.burst("burst", burst))
+    while not (await asyncio.wait([running], timeout=1))[0]:
+        singles.append(f"b1/single{len(singles)}")
+        await b.create(singles[-1])
+    await asyncio.gather(running, b.routed(singles))
+    served = {key: place for place, key in enumerate(sorted(burst, key=lambda key: b.at[key]["routed"]))}
+    overtaken = max(served[key] - place for place, key in enumerate(sorted(burst, key=lambda key: b.at[key]["posted"])))
+    b.result["burst"] |= {"singles_ms": b.latency(singles)["P3_routed"], "overtaken_by": overtaken}
+    async with b.counted("restart") as entry:
+        b.end_controller()
+        began = b.start_controller()
+        entry["idle_s"] = round(await idle_since(b) - began, 1)
+    b.rig.processes["leader"] = b.rig.processes.pop("controller")
+    b.start_controller()
+    await idle_since(b)
+    b.rig.processes["leader"].terminate()
+    await b.create("b1/failover")
+    await b.routed(["b1/failover"])
+    b.result["failover_s"] = round(b.at["b1/failover"]["routed"] - b.at["b1/failover"]["post"], 1)
+
+
+async def idle_since(b: Bench) -> float:
+    """Waits until the controller has used less than a tenth of a core for 15 s, and returns when that began."""
+    since, before = now(), 0.0
+    while now() - since < 15:
+        await asyncio.sleep(1)
+        used = process(b.rig.pid("controller"))["cpu_s"]
+        since, before = now() if used - before > 0.1 else since, used
+    return since
+
+
+SCENARIOS = {f.__name__: f for f in (pods, matrix, policies, soak, large)}
 
 
 def numbers(text: str) -> list[int]:

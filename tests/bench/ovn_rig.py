@@ -1,0 +1,118 @@
+"""The rig with the rest of OVN: ovn-northd, and one node's ovn-controller and ovs-vswitchd on the dummy datapath."""
+
+from __future__ import annotations
+
+import collections
+import json
+import re
+import shlex
+import shutil
+import time
+from collections.abc import Iterable
+from pathlib import Path
+
+from rig import Rig, sh
+
+CHASSIS, TUNNEL = "00000000-0000-4000-8000-000000000001", "172.31.0.2"  # of node1, as Bench.nodes registers it
+DATABASES = {"nb": "OVN_Northbound", "sb": "OVN_Southbound"}
+PORTS, RAFT_OFFSET = {"nb": 16410, "sb": 16420, "relay": 16490}, 5
+MEMBERS, ELECTION_MS = 3, 5000
+INPUTS = re.compile(r"(NB|SB|OVS)_|.*_(waker|notify)$|ofctrl_|postponed_|activated_|mff_")  # engine nodes that count every run
+ENGINES = ("northd", "ovn-controller")
+
+
+def constants(script: Path, column: str) -> list[str]:
+    """The entries of *column* to which a script of the image gives a constant value."""
+    return re.findall(rf"{column}[\w-]+=\w+(?=[\s;])", script.read_text())
+
+
+class OvnRig(Rig):
+    def argv(self, line: str) -> list[str]:
+        home, root = self.home, self.root
+        mounts = f"mkdir -p {root}{home}; mount --bind {home} {root}{home}; mount --bind /dev {root}/dev"
+        return ["unshare", "-m", "bash", "-euc", f"{mounts}; OVS_RUNDIR={home} OVN_RUNDIR={home} exec chroot {root} {line}"]
+
+    def tool(self, line: str) -> str:
+        return sh(shlex.join(self.argv(line)))
+
+    def daemon(self, name: str, line: str) -> None:
+        self.spawn(name, self.argv(f"{line} -vconsole:off --log-file={self.home}/{name}.vlog --unixctl={self.home}/{name}.ctl"))
+
+    def tls_options(self) -> str:
+        return ""
+
+    def serve_nodes(self) -> str:
+        """Returns the remote of the nodes."""
+        return self.remote("sb")
+
+    def start_northd(self, scripts: Path) -> None:
+        options = " ".join(constants(scripts / "start-db.sh", "options:"))
+        patient = "options:ignore_chassis_features=true options:northd_probe_interval=0"  # the other chassis announce no features
+        self.tool(f"ovn-nbctl --no-leader-only --db=unix:{self.home}/nb.sock set NB_Global . {options} {patient}")
+        self.daemon("northd", f"ovn-northd {self.tls_options()} --ovnnb-db={self.remote('nb')} --ovnsb-db={self.remote('sb')}")
+
+    def start_node(self, scripts: Path, ports: Iterable[str]) -> None:
+        self.tool(f"ovsdb-tool create {self.home}/conf.db /usr/share/openvswitch/vswitch.ovsschema")
+        self.daemon("conf", f"ovsdb-server --remote=punix:{self.home}/db.sock {self.home}/conf.db")
+        own = {"system-id": CHASSIS, "hostname": "node1", "ovn-remote": self.serve_nodes(), "ovn-remote-probe-interval": "0"}
+        own |= {"ovn-encap-type": "geneve", "ovn-encap-ip": TUNNEL}
+        ids = [*(f"external_ids:{key}={value}" for key, value in own.items()), *constants(scripts / "start-ovs.sh", "external_ids:ovn-")]
+        commands = ["init", f"set Open_vSwitch . {' '.join(ids)}", "add-br br-int", "set Bridge br-int fail_mode=secure"]
+        commands += (f"add-port br-int {port} -- set Interface {port} type=dummy external_ids:iface-id={port}" for port in ports)
+        self.tool(f"ovs-vsctl --retry -t 60 --no-wait {' -- '.join(commands)}")
+        self.daemon("vswitchd", f"ovs-vswitchd --enable-dummy=override --disable-system --disable-system-route unix:{self.home}/db.sock")
+        self.daemon("ovn-controller", f"ovn-controller {self.tls_options()} unix:{self.home}/db.sock")
+
+    def daemons(self) -> list[str]:
+        return [name for name in self.processes if name not in ("etcd", "apiserver", "conf")]
+
+    def cpu(self) -> dict[str, float]:
+        """Seconds, by the CPU clock of each process (clock_getcpuclockid(3)): /proc counts in steps of 10 ms."""
+        if ended := [name for name in self.daemons() if self.processes[name].poll() is not None]:
+            raise RuntimeError(f"{', '.join(ended)} ended: see the logs")
+        return {name: time.clock_gettime(~self.pid(name) << 3 | 2) for name in self.daemons()}
+
+    def recomputes(self) -> collections.Counter[str]:
+        """By daemon and node of its incremental engine."""
+        found = {name: re.findall(r"Node: (\w+)\n- recompute: +(\d+)", self.appctl(name, "inc-engine/show-stats")) for name in ENGINES}
+        counts = {f"{name}/{node}": int(count) for name, nodes in found.items() for node, count in nodes if not INPUTS.match(node)}
+        return collections.Counter(counts)
+
+    def openflow_count(self) -> int:
+        return int(re.findall(r"flow_count=(\d+)", self.tool("ovs-ofctl dump-aggregate br-int"))[0])
+
+
+class RaftRig(OvnRig):
+    """Each database has three members, all connections have TLS, and the node reads from a relay, as with the chart's ENABLE_SSL."""
+
+    def certificates(self) -> None:
+        super().certificates()
+        self.tls = str(self.pki)
+        for name, source in (("key", "admin.key"), ("cert", "admin.crt"), ("cacert", "ca.crt")):
+            shutil.copy(self.pki / source, self.pki / name)
+
+    def tls_options(self) -> str:
+        return f"--private-key={self.tls}/key --certificate={self.tls}/cert --ca-cert={self.tls}/cacert"
+
+    def remote(self, name: str) -> str:
+        return ",".join(f"ssl:127.0.0.1:{PORTS[name] + index}" for index in range(MEMBERS))
+
+    def database(self, name: str) -> None:
+        addresses = [f"ssl:127.0.0.1:{PORTS[name] + RAFT_OFFSET + index}" for index in range(MEMBERS)]
+        for index, address in enumerate(addresses):
+            member = f"{name}{index + 1}" if index else name
+            file, socket = f"{self.home}/{member}.db", f"unix:{self.home}/{member}.sock"
+            found = f"--election-timer={ELECTION_MS} create-cluster {file} /usr/share/ovn/ovn-{name}.ovsschema {address}"
+            self.tool("ovsdb-tool " + (f"join-cluster {file} {DATABASES[name]} {address} {addresses[0]}" if index else found))
+            self._serve(member, PORTS[name] + index, file, {})
+            self.tool(f"ovsdb-client -t 60 wait {socket} {DATABASES[name]} connected")
+        self.tool(f"ovn-{name}ctl --no-leader-only --db=unix:{self.home}/{name}.sock init")
+
+    def serve_nodes(self) -> str:
+        self._serve("relay", PORTS["relay"], DATABASES["sb"], {"service-model": "relay", "source": {f"unix:{self.home}/sb.sock": {}}})
+        return f"ssl:127.0.0.1:{PORTS['relay']}"
+
+    def _serve(self, name: str, port: int, database: str, settings: dict[str, object]) -> None:
+        remotes = {f"punix:{self.home}/{name}.sock": {}, f"pssl:{port}:127.0.0.1": {"inactivity-probe": 60000}}
+        (self.home / f"{name}.json").write_text(json.dumps({"remotes": remotes, "databases": {database: settings}}))
+        self.daemon(name, f"ovsdb-server {self.tls_options()} --config-file={self.home}/{name}.json")
