@@ -6,13 +6,14 @@ Nothing is written before the rows of the contributing object are committed. An 
 from __future__ import annotations
 
 import functools
-from collections import OrderedDict, defaultdict
+from collections import defaultdict
 from collections.abc import Callable, Container, Iterable, Mapping
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any, Literal, NamedTuple
 
 import msgspec
 
+from ovnloom.core.base.fair_queue import FairQueue
 from ovnloom.core.desired import pairs
 from ovnloom.core.desired.store import Changes, PublishedField, Store
 from ovnloom.core.desired.values import Finalizer, ManagedObject
@@ -71,7 +72,7 @@ class Publisher:
         self._withdrawn: dict[Key, set[PublishedField]] = defaultdict(set)
         self._being_removed: dict[Key, set[PublishedField]] = {}  # by the write that has no answer yet
         self._blocked: set[Key] = set()
-        self._ready: OrderedDict[Comparison, None] = OrderedDict()
+        self._ready: FairQueue[Comparison] = FairQueue()  # with a lane for each Namespace of contributors
         self._in_flight: dict[Key, list[Comparison]] = {}  # objects that are being written, with what to compare after the answer
         self._with_status = {name for name, kind in kinds.items() if _has_published_status(kind.struct)}
         self.statuses_due: dict[Key, None] = {}  # objects whose status is to be compared
@@ -92,7 +93,7 @@ class Publisher:
         managed = self._store.managed_objects.keys() - self._created_early
         missing = [key for key in sorted(managed) if key.resource != IPS.resource and self._object(key) is None]
         self._created_early.update(missing)
-        self._ready.update({Comparison("object", key): None for key in missing})
+        self._ready.extend(Comparison("object", key) for key in missing)
         return bool(self._ready)
 
     def changed(self, key: Key, changes: Changes) -> None:
@@ -111,13 +112,13 @@ class Publisher:
         if self._held_back is not None and key.resource == PODS.resource:
             self._held_back[key] = None
             return
-        self._ready.update(self._awaiting_commit.pop(key, {}))
+        self._ready.extend(self._awaiting_commit.pop(key, ()), key.namespace)
         obj = self._object(key)
         if obj and obj.metadata.deletion_timestamp and not CONTROLLER_FINALIZERS.isdisjoint(obj.metadata.finalizers):
             # also a finalizer that an earlier process wrote and no plugin contributes now
             if FINALIZER not in self._store.fields_of(key):
                 self._withdrawn[key].add(FINALIZER)
-            self._ready[Comparison("fields", key)] = None
+            self._ready.add(Comparison("fields", key))
 
     def hold_pods(self) -> None:
         """A full pass begins. Pods are published only when all objects are rendered that can put them into a port group or address set."""
@@ -149,7 +150,7 @@ class Publisher:
         ):
             waits = any(comparison in self._awaiting_commit.get(contributor.object, ()) for contributor, _ in pairs.items(contributions))
             if contributions and not waits:
-                self._ready[comparison] = None
+                self._ready.add(comparison)
 
     def take_over(self, former: Publisher) -> None:
         """What *former* was still to remove from objects, in an earlier term, is removed when these are rendered."""
@@ -177,17 +178,17 @@ class Publisher:
             for key in (key for key in cache if key not in self._store.managed_objects):
                 owner = obj.metadata.annotations.get(OWNER_UID) if (obj := cache.by_key(key)) else None
                 if obj and owner and owner not in incomplete and (ours or any(one.uid == owner for one in obj.metadata.owner_references)):
-                    self._ready[Comparison("object", key)] = None
+                    self._ready.add(Comparison("object", key))
         ips = self._caches.get(IPS.resource)
         if ips is None:
             return
         for key in (key for key in ips if key not in self._store.managed_objects):
             ip = ips.by_key(key)
             if isinstance(ip, Ip) and ip.made_by_controller and ip.metadata.annotations.get(OWNER_UID) not in incomplete:
-                self._ready[Comparison("object", key)] = None
+                self._ready.add(Comparison("object", key))
             if isinstance(ip, Ip) and ip.has_inherited_finalizer:
                 self._withdrawn[key].add(FINALIZER)
-                self._ready[Comparison("fields", key)] = None
+                self._ready.add(Comparison("fields", key))
 
     def has_write_in_flight(self, key: Key) -> bool:
         """Whether a write of *key* has no answer yet."""
@@ -219,7 +220,7 @@ class Publisher:
         """
         writes = []
         while self.can_write:
-            comparison, _ = self._ready.popitem(last=False)
+            comparison = self._ready.take()
             if (later := self._in_flight.get(comparison.key)) is not None:
                 later.append(comparison)
             elif write := self._managed_object_write(comparison.key) if comparison.what == "object" else self._fields_write(comparison.key):
@@ -231,7 +232,7 @@ class Publisher:
         """The answer to *write* came. *again*: it failed, and the object has to be compared again. *refused*: the API server rejected it;
         ``compare_again`` follows later.
         """
-        self._ready.update(dict.fromkeys(self._in_flight.pop(write.key, ())))
+        self._ready.extend(self._in_flight.pop(write.key, ()))
         being_removed = self._being_removed.pop(write.key, None)
         if being_removed and (again or refused):
             self._withdrawn[write.key] |= being_removed
@@ -242,10 +243,10 @@ class Publisher:
         """*write* failed: compares what it was to change."""
         fields = Comparison("fields", write.key)
         if self._withdrawn.get(write.key) and fields not in self._awaiting_commit.get(write.key, ()):
-            self._ready[fields] = None
+            self._ready.add(fields)
         self.compare_later(write.key)
         if write.verb == "delete":
-            self._ready[Comparison("object", write.key)] = None
+            self._ready.add(Comparison("object", write.key))
 
     def fields_written(self, key: Key) -> bool:
         """Whether the object holds the defaults and finalizers that it is to have."""

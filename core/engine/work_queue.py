@@ -2,9 +2,9 @@
 
 from __future__ import annotations
 
-from collections import OrderedDict
 from collections.abc import Callable, Iterator, Sequence
 
+from ovnloom.core.base.fair_queue import FairQueue
 from ovnloom.core.kube.cluster import CLUSTER_KEY
 from ovnloom.core.kube.kinds import IPS, NODES, PODS, VPCS
 from ovnloom.core.kube.names import ALLOCATED
@@ -22,28 +22,31 @@ class WorkQueue:
         kinds = sorted((kind.resource for kind in order), key=lambda name: name not in defining_pools)
         ranks, self._new_pods_rank, self._old_pods_rank = _ranks(kinds)
         self._rank = {name: rank for rank, name in enumerate(ranks)}
-        # by rank; OrderedDict, because a dict finds its first key slowly after many deletions
-        self._marked: list[OrderedDict[Key, None]] = [OrderedDict() for _ in self._rank]
+        self._marked = [FairQueue[Key]() for _ in self._rank]  # by rank
 
     def add(self, key: Key) -> None:
-        if (rank := self._rank.get(key.resource)) is not None:
-            self._marked[self._new_pods_rank if not_allocated(key, self._find(key)) else rank][key] = None
+        if (rank := self._rank.get(key.resource)) is None:
+            return
+        if not_allocated(key, self._find(key)):
+            self._marked[self._new_pods_rank].add(key, lane=key.namespace)
+        else:
+            self._marked[rank].add(key)
 
     def add_first(self, key: Key) -> None:
         """*key* comes before all others, and in the batch that is under way."""
-        self._marked[0][key] = None
+        self._marked[0].add(key)
 
     def add_after_subnets(self, key: Key) -> None:
         """The Vpc *key* is rendered after all marked Subnets, although its kind comes before them."""
-        self._marked[self._rank[CLUSTER_KEY.resource]][key] = None
+        self._marked[self._rank[CLUSTER_KEY.resource]].add(key)
 
     def discard(self, key: Key) -> None:
         for rank in self._ranks_of(key):
-            self._marked[rank].pop(key, None)
+            self._marked[rank].discard(key)
 
     def pop(self) -> Key | None:
         keys = next(filter(None, self._marked), None)
-        return keys.popitem(last=False)[0] if keys else None
+        return keys.take() if keys else None
 
     def __contains__(self, key: Key) -> bool:
         return any(key in self._marked[rank] for rank in self._ranks_of(key))
