@@ -6,15 +6,16 @@ import asyncio
 import json
 import sys
 import time
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from contextlib import AsyncExitStack
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from pathlib import Path
 from typing import TYPE_CHECKING
 
 import structlog
 
 from ovnloom.plugins.monitor import metrics, topology
+from ovnloom.plugins.monitor.flow_delay import FlowDelay
 from ovnloom.plugins.monitor.member import NORTHBOUND, SOUTHBOUND, Member, Sockets
 from ovnloom.sdk.commands import configure_log, run_until_signal
 from ovnloom.sdk.programs import Sample, pieces, serving
@@ -45,6 +46,7 @@ class Options:
     addresses: tuple[str, ...] = ()
     secure: bool = False
     kubeconfig: str = ""
+    probe_interval: int = 0
 
 
 @dataclass(frozen=True, slots=True)
@@ -54,13 +56,15 @@ class Reading:
     member: Member
     chassis: Sequence[topology.Chassis] = ()
     switches: Sequence[topology.Switch] = ()
+    delays: Mapping[str, float] = field(default_factory=dict)
 
 
 class Monitor:
     """What is known of this member."""
 
-    def __init__(self, node: str, sockets: Sockets, *, ports: bool, names: bool = True) -> None:
+    def __init__(self, node: str, sockets: Sockets, *, ports: bool, names: bool = True, probe_interval: int = 0) -> None:
         self._node, self._sockets, self._ports, self._names = node, sockets, ports, names
+        self._flow_delay = FlowDelay(sockets, probe_interval) if probe_interval else None
         self._asking = asyncio.Lock()
         self._reading: Reading | None = None
         self._cached_until = 0.0
@@ -77,6 +81,7 @@ class Monitor:
     def _samples(self, reading: Reading) -> Iterator[Sample]:
         yield from metrics.of_member(self._node, reading.member, self._sockets.failures)
         yield from metrics.of_chassis(reading.chassis)
+        yield from metrics.of_delays(self._node, reading.chassis, reading.delays)
         yield from metrics.of_switches(self._node, reading.switches)
         yield from metrics.of_ports(self._node, reading.switches, names=self._names)
 
@@ -85,15 +90,18 @@ class Monitor:
         self._log_changes({name: words for name, (value, words) in metrics.states(member).items() if not value})
         chassis: Sequence[topology.Chassis] = ()
         switches: Sequence[topology.Switch] = ()
+        delays: Mapping[str, float] = {}
         try:
             if not member.databases[SOUTHBOUND].fault:
                 chassis = await topology.chassis(self._sockets)
                 if not (northbound := member.databases[NORTHBOUND]).fault:
                     # ports may be many, and the same for every member: the leader's monitor tells
                     switches = await topology.switches(self._sockets, with_ports=self._ports and northbound.leads)
+                    if self._flow_delay and northbound.leads:
+                        delays = await self._flow_delay.measure()
         except ConnectionError as error:  # lost since we asked how it is
             log.warning("ovn.unanswered", reason=str(error))
-        return Reading(member, chassis, switches)
+        return Reading(member, chassis, switches, delays)
 
     def _log_changes(self, faults: dict[str, str]) -> None:
         """Logs what is wrong once, and once that it is well again."""
@@ -107,7 +115,8 @@ class Monitor:
 
 async def serve(options: Options) -> None:
     """Serves metrics until cancelled. It is Ready whatever OVN does: the metrics tell. Raises ``OSError`` if it cannot listen."""
-    monitor = Monitor(options.node, Sockets(options.run, options.data, options.logs), ports=options.ports, names=options.names)
+    sockets = Sockets(options.run, options.data, options.logs)
+    monitor = Monitor(options.node, sockets, ports=options.ports, names=options.names, probe_interval=options.probe_interval)
     async with AsyncExitStack() as stack:
         callers = await _callers(stack, options.kubeconfig) if options.secure else None
         await stack.enter_async_context(serving(options.port, list, options.addresses, callers, monitor.text))

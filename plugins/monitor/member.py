@@ -69,10 +69,10 @@ class Sockets:
         )
         return Member({NORTHBOUND: northbound, SOUTHBOUND: southbound}, northd, relay, self._sizes(), self._log_sizes())
 
-    async def query(self, server: str, selects: Sequence[Mapping[str, Any]], database: str = "") -> list[dict[str, Any]]:
-        """The results of *selects* in one transaction: of the database *server*, or of another one there. Raises ``ConnectionError``."""
+    async def query(self, server: str, operations: Sequence[Mapping[str, Any]], database: str = "") -> list[dict[str, Any]]:
+        """The results of one transaction: in the database *server*, or in another one there. Raises ``ConnectionError``."""
         try:
-            return await transact(f"unix:{self._run}/{FILES[server]}.sock", database or server, selects, None)
+            return await transact(f"unix:{self._run}/{FILES[server]}.sock", database or server, operations, None)
         except ConnectionError:
             self.failures += 1
             raise

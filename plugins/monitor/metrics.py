@@ -46,6 +46,7 @@ DESCRIPTIONS = {
     "kube_ovn_logical_switch_port_binding": "Always 1. A port belongs to the logical switch.",
     "kube_ovn_logical_switch_port_info": "Always 1. A port of a logical switch.",
     "kube_ovn_logical_switch_port_tunnel_key": "Number of the port in tunnels.",
+    "ovnloom_flow_delay_seconds": "Time from a commit in the northbound database until the node has installed its flows.",
 }
 COMPONENTS = {NORTHBOUND: "ovsdb-server-northbound", SOUTHBOUND: "ovsdb-server-southbound"}
 
@@ -124,6 +125,13 @@ def _of_cluster(raft: Raft) -> Iterator[Sample]:
 def of_chassis(every_chassis: Sequence[Chassis]) -> Iterator[Sample]:
     for chassis in every_chassis:
         yield "kube_ovn_chassis_info", {"hostname": chassis.hostname, "uuid": chassis.id, "name": chassis.name, "ip": chassis.address}, 1
+
+
+def of_delays(node: str, every_chassis: Sequence[Chassis], delays: Mapping[str, float]) -> Iterator[Sample]:
+    for chassis in every_chassis:
+        if chassis.name in delays:
+            labels = {"hostname": node, "node_name": chassis.hostname, "chassis": chassis.name}
+            yield "ovnloom_flow_delay_seconds", labels, round(delays[chassis.name], 3)
 
 
 def of_switches(node: str, switches: Sequence[Switch]) -> Iterator[Sample]:

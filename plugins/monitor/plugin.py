@@ -35,6 +35,6 @@ class MonitorPlugin(Plugin):
     ) -> None:
         """kube-ovn-monitor: metrics of OVN's databases and of ovn-northd on this node."""
         options = {"node": node, "run": str(run), "data": str(data), "ports": self.config.ports, "port": port, "kubeconfig": kubeconfig}
-        options |= {"logs": str(logs), "names": names}
+        options |= {"logs": str(logs), "names": names, "probe_interval": self.config.probe_interval}
         options |= {"addresses": own_addresses(bind_local_ip), "secure": secure_serving, "log_level": log_level}
         go_on_as("ovnloom.plugins.monitor.commands", options)

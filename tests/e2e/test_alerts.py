@@ -200,7 +200,7 @@ def installed(cluster: Cluster, tmp_path_factory: pytest.TempPathFactory) -> Ite
     values = {
         "monitoring": {"discovery": "annotations"},
         "packages": {"faulty": {"configMap": NAME}},
-        "config": {"morePlugins": {"faulty": {}, "pinger": {"interval": 5}}},
+        "config": {"morePlugins": {"faulty": {}, "pinger": {"interval": 5}, "monitor": {"probeInterval": 5}}},
     }
     (folder / "values.yaml").write_text(json.dumps(values))
     cluster.kubectl("-n", SYSTEM, "create", "configmap", NAME, f"--from-file={wheel_of_faulty(folder)}")
@@ -317,7 +317,9 @@ def the_cable_of_a_tunnel_is_pulled(scene: Scene) -> Iterator[None]:
         run([*cable, "up"])
 
 
-@causes(alert("OvnNorthdInactive"), alert("OvnMemberDown", component="ovn-northd", hostname=MASTER))
+@causes(
+    alert("OvnNorthdInactive"), alert("OvnMemberDown", component="ovn-northd", hostname=MASTER), alert("OvnFlowsDelayed", node_name=WORKER)
+)
 def northd_is_paused(scene: Scene) -> Iterator[None]:
     scene.in_central("ovs-appctl", "-t", "/run/ovn/ovn-northd.ctl", "pause")
     try:

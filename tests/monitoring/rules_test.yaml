@@ -106,6 +106,18 @@ tests:
         exp_samples:
           - {labels: '{instance="n1:10665"}', value: 1}
 
+  - name: n1 stays behind while another monitor takes over; n2 recomputes once
+    interval: 1m
+    input_series:
+      - {series: 'ovnloom_flow_delay_seconds{hostname="m1", node_name="n1"}', values: '15x3 stale'}
+      - {series: 'ovnloom_flow_delay_seconds{hostname="m2", node_name="n1"}', values: '_x4 15x3'}
+      - {series: 'ovnloom_flow_delay_seconds{hostname="m1", node_name="n2"}', values: '1x4 30x2'}
+    promql_expr_test:
+      - expr: count by (node_name) (ALERTS{alertname="OvnFlowsDelayed", alertstate="firing"})
+        eval_time: 7m
+        exp_samples:
+          - {labels: '{node_name="n1"}', value: 1}
+
   - name: northd waits everywhere
     interval: 1m
     input_series:

@@ -56,6 +56,15 @@ groups:
         annotations:
           summary: "{{ $labels.db_name }} on {{ $labels.hostname }} takes {{ $value | humanize1024 }}B"
           description: OVN compacts its files by itself. Is the disk full, so that it cannot?
+      - alert: OvnFlowsDelayed
+        expr: max by (node_name) (ovnloom_flow_delay_seconds) > 10
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "Changes take {{ $value | humanizeDuration }} to reach {{ $labels.node_name }}"
+          description: >-
+            New Pods, endpoints and policies wait that long. On all nodes: ovn-central is short of CPU.
+            On one: it is down, its ovs-ovn is short of CPU, or its clock is ahead.
   - name: ovnloom
     rules:
       - alert: OvnloomControllerDown
