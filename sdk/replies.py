@@ -81,10 +81,14 @@ def unmarked(subnet: Subnet, mark: int) -> Row:
     return _qos(subnet, "from-lport", f"pkt.mark == {mark}", 0)
 
 
-def marked_requests(nodes: Subnet, port: str, pods: str, view: View) -> Iterator[Row]:
-    """The row that marks what a node sends from its *port* in *nodes* to its *pods* (a port group), while ``return_paths`` needs it."""
+def marked_requests(nodes: Subnet, port: str, pods: str, view: View, *, address_sets: bool = False) -> Iterator[Row]:
+    """The row that marks what a node sends from its *port* in *nodes* to its *pods* (a port group), while ``return_paths`` needs it.
+
+    With *address_sets*, *pods* is a name as ``view.address_set`` returns it.
+    """
+    sets = f"${pods}_v" if address_sets else f"${pods}_ip"
     if _WANTED in view.map_entries(_switch(nodes.metadata.name), "external_ids"):
-        yield _towards_router(nodes, f'inport == "{port}" && (ip4.dst == ${pods}_ip4 || ip6.dst == ${pods}_ip6)', _FROM_NODE, view)
+        yield _towards_router(nodes, f'inport == "{port}" && (ip4.dst == {sets}4 || ip6.dst == {sets}6)', _FROM_NODE, view)
 
 
 def _through_vlan(subnet: Subnet, view: View, router: str) -> Iterator[Row]:

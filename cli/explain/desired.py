@@ -6,6 +6,8 @@ from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 
 from ovnloom.cli.explain.stages import AS_DESIRED, MISSING, UNKNOWN, Contributed
+from ovnloom.core.desired.diff import is_desired
+from ovnloom.core.desired.node_groups import is_node_group
 from ovnloom.core.desired.store import row_key
 from ovnloom.core.desired.values import AddressLease, Contribution, MapEntries, Row, SetElement
 from ovnloom.core.kube.resource import Key, Object
@@ -115,6 +117,8 @@ class DryRunResult:
             case Row():
                 row = row_key(contribution)
                 yield Contributed(plugin, str(row), self._row_state(key, row, contribution.columns.keys()))
+            case SetElement(target) | MapEntries(target) if is_node_group(target) and not is_desired(self.dry_run.engine.store, target):
+                pass
             case SetElement(target, column, element):
                 uuid = self.dry_run.database.replica.by_key(element) if isinstance(element, RowKey) else element
                 yield Contributed(plugin, f"{target}.{column}: {element}", self._element_state(target, column, (uuid,)))

@@ -29,7 +29,8 @@ def by_interface(pod: Pod, findings: Findings, ipam: Ipam) -> list[InterfaceFind
     ports = {name: port_of(pod.metadata, provider) for name, provider in providers.items()}
     networks = {name: str(selection) for name, selection in selected_networks(pod).items() if name != FIRST_INTERFACE}
     messages = {message: _meant(message, providers) or _meant(message, networks) or [FIRST_INTERFACE] for message in findings.messages}
-    rows = {row: _meant(row.what, ports) or [FIRST_INTERFACE] for row in findings.rows}
+    holders = {address: name for name, port in ports.items() if (lease := ipam.lease(port)) for address in lease.addresses}
+    rows = {row: _meant(row.what, ports) or [holders.get(row.what.rpartition(" ")[2], FIRST_INTERFACE)] for row in findings.rows}
     interfaces = []
     for name, provider in providers.items():
         errors = tuple(message for message in findings.errors if name in messages[message])

@@ -145,7 +145,7 @@ class Tracer:
             comparison.notes.append("ovn-trace is not asked: nobody on the sender's link has the address, so nothing is sent")
             return
         if comparison.desired.by_chassis:
-            comparison.notes.append("ovn-trace is not asked: who answers differs by node, and it does not read what is a node's own")
+            comparison.notes.append("ovn-trace is not asked: the path differs by node, and it does not read the variables of a chassis")
             return
         switch = self._network.ports[comparison.packet.inport].switch
         trace = await live.ask(self._database, comparison.packet, switch, comparison.desired.backend)

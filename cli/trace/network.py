@@ -43,7 +43,7 @@ class Cause:
     def author(self) -> str:
         """Empty if nobody is known."""
         if self.object == CLUSTER_KEY:
-            return "its SecurityGroups" if self.plugin == "acl" else "a rule for the whole cluster"
+            return "its SecurityGroups" if self.plugin == "acl" and self.key.startswith("Port_Group/") else "a rule for the whole cluster"
         return str(self.object or "")
 
 
@@ -59,6 +59,7 @@ class Rule:
     after_balancing: bool
     cause: Cause
     label: int = 0  # for the connection
+    by_chassis: bool = False  # its match differs on other nodes
 
 
 @dataclass(frozen=True, slots=True)
@@ -297,6 +298,15 @@ class LogicalNetwork:
             if (key, chassis) not in self._filled and (definition := self._store.rows[key].definition):
                 self._filled[key, chassis] = self._balancer(key, *definition, self._variables.get(chassis, {}))
             yield self._filled[key, chassis]
+
+    def on_chassis(self, rule: Rule, chassis: str) -> Rule | None:
+        """A template *rule* with the variables of *chassis*, whose contributor is its cause. ``None`` if one is missing."""
+        match, names = _filled_in(rule.match, self._variables.get(chassis, {})), re.findall(r"\^(\w+)", rule.match)
+        if not names or "^" in match:
+            return None if names else rule
+        by = self._store.rows[RowKey("Chassis_Template_Var", chassis)].first_for("variables", names[0])
+        cause = replace(rule.cause, object=by.object if by else rule.cause.object, detail=f"{rule.action} if {match}")
+        return replace(rule, match=match, cause=cause, by_chassis=True)
 
     def is_balanced(self, address: Address) -> bool:
         """Whether a switch balances a port of *address*."""

@@ -170,7 +170,7 @@ class PacketPath:
     front: Address | None = None  # that it was balanced from, or what stands for it if the sender is its own endpoint
     backend: Socket | None = None
     backends: tuple[Socket, ...] = ()
-    by_chassis: bool = False  # other nodes have other backends or next hops
+    by_chassis: bool = False  # other nodes have other ACLs, backends or next hops
     next_hops: tuple[Address, ...] = ()  # among which a router's rule chooses
     next_hop: Address | None = None  # the one that it chose
     choices: int = 1  # the most backends or next hops that there were to choose from
@@ -246,12 +246,18 @@ def deciding_rule(network: LogicalNetwork, switch: Switch, packet: Packet, direc
     return met[-1] if met and met[-1].action != "pass" else None
 
 
-def _matching_rules(network: LogicalNetwork, switch: Switch, packet: Packet, direction: str, *, after_balancing: bool) -> list[Rule]:
+def _matching_rules(
+    network: LogicalNetwork, switch: Switch, packet: Packet, direction: str, *, after_balancing: bool, chassis: str = ""
+) -> list[Rule]:
     """Those that pass *packet* on to the next tier, and then the one that decides."""
     fields, passed = packet.fields if switch.rules else {}, list[Rule]()
     for rule in switch.rules:
         if rule.direction != direction or rule.after_balancing != after_balancing or (passed and rule.tier <= passed[-1].tier):
             continue
+        if "^" in rule.match:
+            if (filled := network.on_chassis(rule, chassis)) is None:
+                continue
+            rule = filled
         try:
             met = parse(rule.match)(fields, network.names)
         except Unreadable as reason:
@@ -470,11 +476,12 @@ class _Walk:
         if self.packet.state in (State.REPLY, State.INVALID):
             return []
         try:
-            met = _matching_rules(self.network, switch, self.packet, direction, after_balancing=after_balancing)
+            met = _matching_rules(self.network, switch, self.packet, direction, after_balancing=after_balancing, chassis=self._chassis)
         except Unreadable as reason:
             self.stop(stage, place, Verdict.UNKNOWN, note=str(reason))
             return []
         rule = next((rule for rule in met if rule.action != "pass"), None)
+        self.way.by_chassis |= any(one.by_chassis for one in met)
         self.stop(stage, place, verdict_of(rule), rule.cause if rule else None)
         return met
 
@@ -497,7 +504,8 @@ class _Walk:
             target = socket(*chosen) if chosen[1] else chosen[0]
             self.stop(Stage.BALANCE, place, Verdict.ALLOWED, cause, f"to {target}, one of {len(backends)}")
             seen = next((address for address in balancer.loopback if address.version == front[0].version), front[0])
-            self.way.front, self.way.backend, self.way.backends, self.way.by_chassis = seen, chosen, backends, balancer.template
+            self.way.front, self.way.backend, self.way.backends = seen, chosen, backends
+            self.way.by_chassis |= balancer.template
             self.packet = replace(self.packet, dst=chosen[0], port=chosen[1] or self.packet.port)
         return True
 

@@ -8,6 +8,7 @@ from typing import Any
 
 from ovnloom.core.base.errors import Invalid
 from ovnloom.core.base.limits import MAX_CONTRIBUTIONS
+from ovnloom.core.desired import node_groups
 from ovnloom.core.desired.packed import PackedContributions, pack
 from ovnloom.core.desired.values import (
     AddressPool,
@@ -87,7 +88,7 @@ def check_and_pack(contributions: Iterable[Any], kinds: Container[str]) -> Packe
             check_and_pack((*contribution.rows, *contribution.elements), kinds)
         else:
             raise TypeError(f"{contribution!r} is none of {_NAMES}")
-    return pack(contributions)  # raises TypeError for nested values of a wrong type
+    return pack((*contributions, *node_groups.uses(contributions)))  # raises TypeError for nested values of a wrong type
 
 
 def _row(row: Row) -> None:

@@ -14,6 +14,7 @@ from functools import partial
 from typing import TYPE_CHECKING, Any, NamedTuple, Protocol
 
 from ovnloom.core.desired.desired_row import Contributor, DesiredRow
+from ovnloom.core.desired.node_groups import is_node_group
 from ovnloom.core.desired.store import OWNER_TAG_ENTRY, Store
 from ovnloom.core.desired.values import Row
 from ovnloom.core.kube.names import VENDOR
@@ -328,7 +329,7 @@ class _Comparison:
         if uuid and desired and desired.contributor and diff_target[1:] == OWNER_TAG_ENTRY and self._is_ours(diff_target.row.table, uuid):
             wanted = self._owner_tag(*desired.contributor)
         if uuid is None:
-            if wanted is not None:
+            if wanted is not None and (is_desired(self._store, diff_target.row) or not is_node_group(diff_target.row)):
                 raise _MissingRow(diff_target.row)
             return
         if uuid in self._deleted or diff_target.column not in self._replica.columns(diff_target.row.table):

@@ -14,6 +14,7 @@ from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from typing import TYPE_CHECKING, cast
 
 from ovnloom.core.desired.diff import OrphanedRow, is_desired
+from ovnloom.core.desired.node_groups import is_node_group
 from ovnloom.core.engine.orphans import MAX_SHARE, MAX_UNEXPLAINED
 from ovnloom.core.ipam.ports import PORT_TABLE, ROUTER_PORT_TABLE
 from ovnloom.core.kube.cluster import CLUSTER_KEY
@@ -125,7 +126,7 @@ class InheritedRows:
                 needed[uuid] = key, "it is not applied"
             elif uuid in self._refused:
                 needed[uuid] = CLUSTER_KEY, f"the database refuses to delete them: {self._refused[uuid]}"
-            elif row.key in self._store.rows and replica.by_key(row.key) == uuid:
+            elif row.key in self._store.rows and replica.by_key(row.key) == uuid and not is_node_group(row.key):
                 needed[uuid] = CLUSTER_KEY, "plugins add to them"
             elif any(child.uuid not in left and not _is_unmarked(child) for child in _children(row, replica)):
                 needed[uuid] = CLUSTER_KEY, "they contain rows of others"

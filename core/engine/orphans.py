@@ -13,6 +13,7 @@ from typing import TYPE_CHECKING
 import structlog
 
 from ovnloom.core.desired.diff import OrphanedRow, orphans, untagged_orphans
+from ovnloom.core.desired.node_groups import is_node_group, used_in
 from ovnloom.core.engine.failures import owner_tag
 from ovnloom.core.engine.tombstones import RESOURCE as TOMBSTONES
 from ovnloom.core.kube.cluster import CLUSTER_KEY
@@ -81,6 +82,7 @@ class OrphanCleanup:
         orphaned_rows = list(orphans(self._store, replica, tags - keep - not_installed))
         if not incomplete and not not_installed:
             orphaned_rows += untagged_orphans(self._store, replica)
+        orphaned_rows = _without_groups_in_use(orphaned_rows, replica)
         failures = self._not_installed(replica, not_installed)
         lasting = [orphan for orphan in orphaned_rows if orphan.owner_tag.partition("/")[2] != TOMBSTONES]
         unexplained = self._unexplained(lasting, known_withdrawn, replica)
@@ -102,7 +104,7 @@ class OrphanCleanup:
         orphaned_rows = list(orphans(self._store, replica, {*owner_tags, f"{SELECTOR_SETS_PLUGIN}/"} if last else owner_tags))
         if last and not self.not_installed:
             orphaned_rows += untagged_orphans(self._store, replica)
-        return [orphan.row for orphan in orphaned_rows if orphan.row not in self.awaiting_approval]
+        return [orphan.row for orphan in _without_groups_in_use(orphaned_rows, replica) if orphan.row not in self.awaiting_approval]
 
     def _unexplained(
         self, orphaned_rows: list[OrphanedRow], known_withdrawn: Callable[[RowKey], bool], replica: Replica
@@ -134,7 +136,9 @@ class OrphanCleanup:
         for orphan in orphaned_rows:
             if orphan.row.table == "Port_Group" and orphan.uuid not in replaced:
                 lists = {str(uuid) for uuid in groups[orphan.uuid]["acls"]}
-                if lists and lists <= replaced:
+                if is_node_group(orphan.row) and desired["Address_Set", orphan.owner_tag]:  # its Node exists, and nothing uses it
+                    replaced |= {orphan.uuid, *lists}
+                elif lists and lists <= replaced:
                     replaced.add(orphan.uuid)
         return replaced
 
@@ -174,3 +178,9 @@ class OrphanCleanup:
             )
             for plugin, count in sorted(self.not_installed.items())
         ]
+
+
+def _without_groups_in_use(orphaned_rows: list[OrphanedRow], replica: Replica) -> list[OrphanedRow]:
+    groups = {orphan.row for orphan in orphaned_rows if is_node_group(orphan.row)}
+    in_use = groups and groups & used_in(replica, {orphan.uuid for orphan in orphaned_rows})
+    return [orphan for orphan in orphaned_rows if orphan.row not in in_use]

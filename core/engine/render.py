@@ -105,6 +105,7 @@ class Rendering:
         self.retries, self.incomplete = Retries(), IncompleteObjects()
         self.applied_rows = AppliedRows(store, self.incomplete, self.object, lambda: self.addresses.replica, self.marks.mark_readers)
         self.in_full_pass = False  # a full pass is under way
+        self._changed_entries: list[ReadKey] = []  # by the object that is being rendered
         self._without_own_addresses: dict[Key, None] = {}  # Vpcs and Subnets that request addresses, until those of all Subnets are known
         self.rendered_late: list[str] = []  # owner tags of objects that were rendered only after the full pass
         self._step_size = 0  # rows and elements that have changed in this step
@@ -234,7 +235,7 @@ class Rendering:
 
     def render(self, key: Key) -> None:
         """Validates the object, gives it its addresses, and asks plugins what they want to exist because of it."""
-        obj = self.with_valid_spec(key)
+        obj, self._changed_entries = self.with_valid_spec(key), []
         if obj is None:
             self.withdraw(key)
             return
@@ -256,6 +257,8 @@ class Rendering:
             self.report.add_warnings(key, view)
         finally:
             self.marks.readers.record(key, view.reads)
+            if not view.reads.keys().isdisjoint(self._changed_entries):  # it may not have been their reader yet
+                self.queue.add_first(key)
             self._publisher.status_due(key)
 
     def _validate(self, key: Key, obj: Object, view: View, non_blocking: dict[str, list[str]]) -> frozenset[str] | None:
@@ -458,7 +461,8 @@ class Rendering:
         self._step_size += len(changes.diff_targets)
         self.conflicts.changed(changes)
         for row, column in changes.maps:
-            self.marks.mark_readers(("entries", row.table, row.key, column))
+            self._changed_entries.append(entries := ("entries", row.table, row.key, column))
+            self.marks.mark_readers(entries)
         self.applied_rows.contributions_changed(key, changes)
         self._changed(key, changes)
         self._publisher.changed(key, changes)

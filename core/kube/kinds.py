@@ -14,6 +14,7 @@ from ovnloom.core.kube import formats
 from ovnloom.core.kube.fields import Field
 from ovnloom.core.kube.names import (
     APPLIED_CIDR,
+    CHASSIS,
     CONTROLLER_FINALIZERS,
     DEFAULT_PROVIDER,
     OWNER_UID,
@@ -350,7 +351,15 @@ def _bound_namespaces(subnet: Subnet) -> Iterable[str]:
 
 PODS = Kind("", "v1", "pods", "Pod", Pod)
 NAMESPACES = Kind("", "v1", "namespaces", "Namespace", Namespace, namespaced=False)
-NODES = Kind("", "v1", "nodes", "Node", Node, namespaced=False, indexes={"group": lambda node: [node_group(node.metadata.name)]})
+NODES = Kind(
+    "",
+    "v1",
+    "nodes",
+    "Node",
+    Node,
+    namespaced=False,
+    indexes={"group": lambda node: [node_group(node.metadata.name)], "chassis": lambda node: [node.metadata.annotations.get(CHASSIS, "")]},
+)
 CONDITIONED_NODES: Kind[ConditionedNode] = replace(NODES, struct=ConditionedNode)  # type: ignore[assignment]  # of another struct
 STATEFULSETS = Kind("apps", "v1", "statefulsets", "StatefulSet", StatefulSet)
 SUBNETS = Kind(

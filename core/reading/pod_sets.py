@@ -181,8 +181,8 @@ class PodSets(ObjectReads):
         return pod_set.base
 
     def node_group(self, node: str) -> str:
-        """The name of the port group with the pods on *node*. In matches, OVN's address sets ``$NAME_ip4`` and ``$NAME_ip6`` have their
-        addresses.
+        """The name of the port group with the pods on *node*. In matches, the address sets ``$NAME_v4`` and ``$NAME_v6`` have their
+        addresses. Prefer these: the group exists only while a row uses it, and then makes new pods on *node* expensive for OVN.
 
         OVN allows no ``-`` in it, so nodes ``a-b`` and ``a.b`` would have the same name without this function.
         """

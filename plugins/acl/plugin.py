@@ -8,7 +8,7 @@ from typing import Any
 
 from msgspec.structs import replace
 
-from ovnloom.plugins.acl import admin_rows, gateways, node_services, rows, security_group, switch_rows
+from ovnloom.plugins.acl import admin_rows, gateways, node_services, own_node, rows, security_group, switch_rows
 from ovnloom.plugins.acl.admin import ANPS, BANPS, CNPS, KINDS, RESOLVERS, AdminPolicy, DNSNameResolver
 from ovnloom.plugins.acl.domains import DomainLookups
 from ovnloom.plugins.acl.explain import PolicySummary
@@ -24,6 +24,7 @@ from ovnloom.sdk import (
     NAMESPACES,
     NODES,
     PODS,
+    SUBNETS,
     Cluster,
     Contribution,
     Kind,
@@ -132,7 +133,7 @@ class AclPlugin(Plugin):
                     view.warn(message, in_part=True)
                 yield from admin_rows.policy_rows(safe_part(obj) if errors else obj, view)
             case Node() if any(view.exists(kind) for kind in self._enforced_kinds):
-                yield from rows.node_rows(obj, view.node_group(obj.metadata.name))
+                yield from own_node.node_rows(obj, view)
             case Subnet():
                 yield from self._subnet_rows(obj, view)
             case SecurityGroup():
@@ -149,6 +150,8 @@ class AclPlugin(Plugin):
             case Cluster():
                 yield from security_group.deny_all()
                 yield from rows.log_meter(self.config.log_rate)
+                if any(view.exists(kind) for kind in self._enforced_kinds):
+                    yield from self._exemptions(view)
 
     @hookimpl
     def status(self, obj: Object, view: View) -> Mapping[str, object] | None:
@@ -205,6 +208,14 @@ class AclPlugin(Plugin):
 
     def _left_to_others(self, obj: Object) -> bool:
         return isinstance(obj, NetworkPolicy) and not self.config.network_policies
+
+    def _exemptions(self, view: View) -> Iterable[Contribution]:
+        """They are not the Subnets' own rows, because one that is invalid when the first policy comes needs them too."""
+        for name in (subnet.metadata.name for subnet in view.list(SUBNETS)):
+            subnet = view.applied_subnet(name) if name != self.cluster.node_switch else None
+            if subnet and subnet.spec.vpc == self.cluster.router and view.applied_rows(key_of(SUBNETS, subnet), "Logical_Switch"):
+                yield switch_rows.hairpin_acl(name)
+                yield from own_node.subnet_acls(subnet, view)
 
     def _subnet_rows(self, obj: Subnet, view: View) -> Iterable[Contribution]:
         name, spec = obj.metadata.name, obj.spec

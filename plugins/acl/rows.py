@@ -1,4 +1,4 @@
-"""NetworkPolicy -> the ACLs of its port group. Node -> what may always pass between it and its pods."""
+"""NetworkPolicy -> the ACLs of its port group."""
 
 from __future__ import annotations
 
@@ -9,7 +9,7 @@ from hashlib import sha256
 from ovnloom.plugins.acl import matches, node_services
 from ovnloom.plugins.acl.matches import DIRECTIONS, Direction
 from ovnloom.plugins.acl.model import NETWORK_POLICIES, NetworkPolicy, Rule, unreadable
-from ovnloom.sdk import Contribution, MapEntries, Node, ParentColumn, Row, RowKey, Value, View, older_first, reserve_priority
+from ovnloom.sdk import Contribution, MapEntries, ParentColumn, Row, RowKey, Value, View, older_first, reserve_priority
 from ovnloom.sdk.names import HAIRPIN_IPS, group, truncate_with_hash
 
 TIER = 2  # between the administrator's policies (1) and the baseline (3)
@@ -99,21 +99,6 @@ def track_connections(group: str, tier: int, priority: int) -> Row:
 def from_itself() -> Iterator[str]:
     """What a pod sent to itself through a Service, when it arrives: after load balancing nobody asked whether it may leave."""
     return (f"{family}.src == {address}" for family, address in HAIRPIN_IPS.items())
-
-
-def node_rows(node: Node, name: str) -> Iterator[Row]:
-    """The kubelet must reach the pods of its node, and a pod itself, whatever a policy says.
-
-    No NetworkPolicy keeps a pod from its own node either, but the baseline may: what a pod asks of its node passes this tier.
-    *name* is that of the group of its pods.
-    """
-    for match in from_itself():
-        yield acl(name, INGRESS, TIER, FROM_NODE_PRIORITY, f"{INGRESS.side} == @{name} && {match}", "allow-related")
-    for address in node.internal_ips:
-        family = "ip6" if ":" in address else "ip4"
-        for direction in DIRECTIONS.values():
-            match = f"{direction.side} == @{name} && {direction.field(family)} == {address}"
-            yield acl(name, direction, TIER, FROM_NODE_PRIORITY, match, "allow-related" if direction is INGRESS else "pass", "")
 
 
 def _rule(direction: Direction, policy: NetworkPolicy, rule: Rule, view: View, vpc: str) -> Iterator[tuple[str, str]]:

@@ -88,37 +88,37 @@ def switch_rows(subnet: Subnet, to_router: str, nodes: str, view: View) -> Itera
 
 
 def hairpin_acl(subnet: str) -> Row:
-    """A Pod of a custom Vpc reaches itself through a Service, whatever a policy says. Other Pods have that by the group of their node."""
-    return _acl(subnet, "to-lport", FROM_NODE_PRIORITY, f"flags.loopback && ({' || '.join(from_itself())})", "allow")
+    """A Pod reaches itself through a Service, whatever a policy says."""
+    return switch_acl(subnet, "to-lport", FROM_NODE_PRIORITY, f"flags.loopback && ({' || '.join(from_itself())})", "allow")
 
 
 def _private(name: str, spec: SubnetSpec, blocks: tuple[net.Network, ...], to_router: str, nodes: str) -> Iterator[Row]:
     log: Mapping[str, Value] = {**logged("drop"), "name": truncate_with_hash(name, NAME_BYTES)}
-    yield _acl(name, "to-lport", KEPT_OUT_PRIORITY, "ip", "drop", log)
+    yield switch_acl(name, "to-lport", KEPT_OUT_PRIORITY, "ip", "drop", log)
     # The switch has one direction for what its pods get and for what leaves it: its pods may ask anybody, and are answered.
     for port in (to_router, localnet_port(name)) if spec.vlan else (to_router,):
-        yield _acl(name, "to-lport", ADMITTED_PRIORITY, f'outport == "{port}" && ip', "allow-related")
+        yield switch_acl(name, "to-lport", ADMITTED_PRIORITY, f'outport == "{port}" && ip', "allow-related")
     for match in from_itself():
-        yield _acl(name, "to-lport", ADMITTED_PRIORITY, match, "allow-related")
+        yield switch_acl(name, "to-lport", ADMITTED_PRIORITY, match, "allow-related")
     node_blocks = {block.version: block for block in net.networks(nodes)} if nodes else {}
     for block in blocks:
         family = f"ip{block.version}"
         if node_block := node_blocks.get(block.version):
             for addresses in (node_block, f"${node_addresses(block.version)}"):  # a kubelet asks with the node's own address
-                yield _acl(name, "to-lport", FROM_NODE_PRIORITY, f"{family}.src == {addresses}", "allow-related")
+                yield switch_acl(name, "to-lport", FROM_NODE_PRIORITY, f"{family}.src == {addresses}", "allow-related")
         for source in dict.fromkeys((block, *map(net.network, spec.allow_subnets))):
             if source.version == block.version:  # to any destination, which may be behind a gateway's Pod or the node
-                yield _acl(name, "to-lport", ADMITTED_PRIORITY, f"{family}.src == {source}", "allow-related")
+                yield switch_acl(name, "to-lport", ADMITTED_PRIORITY, f"{family}.src == {source}", "allow-related")
 
 
 def _acls_of_spec(name: str, spec: SubnetSpec, blocks: tuple[net.Network, ...], view: View) -> Iterator[Row]:
     for direction in DIRECTIONS if spec.allow_ew_traffic else ():
         for block in blocks:
-            yield _acl(name, direction, WITHIN_SUBNET_PRIORITY, _between(f"ip{block.version}", block, block), "allow")
+            yield switch_acl(name, direction, WITHIN_SUBNET_PRIORITY, _between(f"ip{block.version}", block, block), "allow")
     for acl in dict.fromkeys(spec.acls):
-        yield _acl(name, acl.direction, acl.priority, acl.match, acl.action)
+        yield switch_acl(name, acl.direction, acl.priority, acl.match, acl.action)
         if acl.action in DROPPING and (wider := _with_others(acl.match, view.overlapping_vpc(name), view)) != acl.match:
-            yield _acl(name, acl.direction, acl.priority, wider, acl.action)
+            yield switch_acl(name, acl.direction, acl.priority, wider, acl.action)
 
 
 def _with_others(match: str, vpc: str, view: View) -> str:
@@ -148,14 +148,14 @@ def keep_blocked(subnet: Subnet, last_tier: int) -> Iterator[Row]:
     for direction, tier in product(DIRECTIONS, range(last_tier + 1)):
         match = "ct.est && ct_mark.blocked" if tier < last_tier else "ip4 && ip6"
         if (direction, tier) not in own:
-            yield _acl(subnet.metadata.name, direction, BLOCKED_PRIORITY, match, "pass", {"tier": tier})
+            yield switch_acl(subnet.metadata.name, direction, BLOCKED_PRIORITY, match, "pass", {"tier": tier})
 
 
 def _between(family: str, source: net.Network, target: net.Network) -> str:
     return f"{family}.src == {source} && {family}.dst == {target}"
 
 
-def _acl(switch: str, direction: str, priority: int, match: str, action: str, more: Mapping[str, Value] | None = None) -> Row:
+def switch_acl(switch: str, direction: str, priority: int, match: str, action: str, more: Mapping[str, Value] | None = None) -> Row:
     columns: dict[str, Value] = {
         "direction": direction,
         "priority": priority,

@@ -56,7 +56,7 @@ def rows(setup: Setup, replicas: Sequence[Replica], view: View, *, in_default_vp
             yield from _policies(setup, family, match, priorities, chosen)
             if setup.spec.traffic_policy == "Local":
                 for on_node, hops in _local_hops(
-                    family, chosen, view, by_port_group=in_default_vpc or made_by_kube_ovn, by_chassis=not in_default_vpc
+                    family, chosen, view, by_address=in_default_vpc or made_by_kube_ovn, by_chassis=not in_default_vpc
                 ):
                     yield _policy(setup, family, priorities.local, f"{on_node} && {match}", hops)
         yield from _stateless_acls(setup, family, replicas)
@@ -92,17 +92,17 @@ def _policies(setup: Setup, family: int, match: str, priorities: Priorities, rep
 
 
 def _local_hops(
-    family: int, replicas: Sequence[Replica], view: View, *, by_port_group: bool, by_chassis: bool
+    family: int, replicas: Sequence[Replica], view: View, *, by_address: bool, by_chassis: bool
 ) -> Iterator[tuple[str, list[str]]]:
     """For each node with replicas, the match for traffic of its Pods, and the next hops.
 
-    Only Pods of the default Vpc are in the port group of their node. For others the chassis tells: a packet is routed on its sender's node.
+    Only Pods of the default Vpc are in the address sets of their node. For others the chassis tells: the sender's node routes.
     """
     for node in sorted({replica.node for replica in replicas}):
         here = [replica for replica in replicas if replica.node == node]
         if hops := _hops(here, family):
-            if by_port_group:
-                yield f"ip{family}.src == ${view.node_group(node)}_ip{family}", hops
+            if by_address:
+                yield f"ip{family}.src == ${view.node_group(node)}_v{family}", hops
             if by_chassis and (known := view.get(NODES, node)):
                 yield f'is_chassis_resident("{view.node_port(known)}")', hops
 

@@ -22,19 +22,19 @@ def router_policies(addresses: Sequence[str], router: str) -> Iterator[Row]:
         yield Row("Logical_Router_Policy", columns, RowKey("Logical_Router", router).column("policies"))
 
 
-def query_acls(addresses: Sequence[str], group: str) -> Iterator[Row]:
-    """Lets queries of the pods in the port *group* skip NetworkPolicies. The administrator's policies, before and after, still apply."""
+def query_acls(addresses: Sequence[str], switch: str) -> Iterator[Row]:
+    """Lets queries of the pods on *switch* skip NetworkPolicies. The administrator's policies, before and after, still apply."""
     for match in _matches(addresses):
         columns: dict[str, Value] = {
             "direction": "from-lport",
             "tier": POLICY_TIER,
             "priority": QUERIES_PRIORITY,
-            "match": f"inport == @{group} && {match} && {DNS}",
+            "match": f"{match} && {DNS}",
             "action": "pass",
             "options": {"apply-after-lb": "true"},
-            "external_ids": {"parent": group},
+            "external_ids": {"parent": switch},
         }
-        yield Row("ACL", columns, RowKey("Port_Group", group).column("acls"))
+        yield Row("ACL", columns, RowKey("Logical_Switch", switch).column("acls"))
 
 
 def answer_routes(addresses: Sequence[str], node: Node, subnets: Iterable[Subnet], router: str) -> Iterator[HostState]:

@@ -21,6 +21,7 @@ from ovnloom.sdk import (
     Node,
     Object,
     Plugin,
+    RowKey,
     Subnet,
     View,
     Worker,
@@ -78,16 +79,19 @@ class NodePlugin(Plugin):
         if isinstance(obj, Subnet) and obj.metadata.name == self.cluster.node_switch and obj.spec.cidr_block:
             yield from rows.return_policies(obj, self.cluster.router, RETURN_PRIORITY, EGRESS_PRIORITY, self.config.node_ports)
             yield from local_dns.router_policies(self.config.local_dns, self.cluster.router)
-        elif isinstance(obj, Subnet) and obj.spec.enable_lb is False:
+        elif isinstance(obj, Subnet) and (obj.spec.enable_lb is False or self.config.local_dns):
             subnet = view.applied_subnet(obj.metadata.name)
-            if subnet and subnet.on_router and in_ovn(subnet.spec.provider) and subnet.spec.vpc in ("", self.cluster.router):
-                yield from rows.service_policies(subnet, self.cluster.router, SERVICES_PRIORITY, self.cluster.service_cidr)
+            if subnet and in_ovn(subnet.spec.provider) and subnet.spec.vpc in ("", self.cluster.router):
+                yield from local_dns.query_acls(self.config.local_dns, obj.metadata.name)
+                if subnet.on_router and obj.spec.enable_lb is False:
+                    yield from rows.service_policies(subnet, self.cluster.router, SERVICES_PRIORITY, self.cluster.service_cidr)
         if not isinstance(obj, Node):
             return
         name = obj.metadata.name
         group = view.node_group(name)
-        yield rows.group_of_pods(name, group)
-        yield from local_dns.query_acls(self.config.local_dns, group)
+        yield from rows.address_sets_of_pods(group)
+        if self.config.port_groups or view.map_entries(RowKey("Port_Group", group), "external_ids"):
+            yield rows.group_of_pods(name, group)
         lease = view.lease(view.node_port(obj))
         subnet = view.applied_subnet(self.cluster.node_switch)
         if lease and subnet:
@@ -102,7 +106,7 @@ class NodePlugin(Plugin):
                 FURTHER_ADDRESSES_PRIORITY,
                 bound=self._has_agent(obj),
             )
-            yield from marked_requests(subnet, lease.port, group, view)
+            yield from marked_requests(subnet, lease.port, group, view, address_sets=True)
             yield rows.node_annotations(obj, lease, subnet)
             owner: Mapping[str, object] = {"apiVersion": "v1", "kind": "Node", "name": name, "uid": obj.metadata.uid}
             yield ip_object(lease, pod=name, namespace="", node=name, owners=(owner,))

@@ -1,4 +1,4 @@
-"""Node -> its port on the join switch, the port group of its pods, and the router policies that lead to it."""
+"""Node -> its port on the join switch, the sets of its pods, and the router policies that lead to it."""
 
 from __future__ import annotations
 
@@ -48,13 +48,17 @@ def group_of_pods(node: str, name: str) -> Row:
     return Row("Port_Group", {"name": name, "external_ids": {"node": node, "np": f"node/{node}"}}, pods_only=True)
 
 
+def address_sets_of_pods(name: str) -> Iterator[Row]:
+    return (Row("Address_Set", {"name": f"{name}_v{family}"}, pods_only=True) for family in "46")
+
+
 def policies(
     node: Node, pods: str, lease: AddressLease, router: str, to_nodes: int, same_node: int, further_addresses: int, *, bound: bool
 ) -> Iterator[Contribution]:
-    """Sends to the node's port on ``join``: traffic to the node's own addresses and, in ``RETURN_CHAIN``, traffic from its *pods* (a port
-    group).
+    """Sends to the node's port on ``join``: traffic to the node's own addresses and, in ``RETURN_CHAIN``, traffic from its *pods* (the name
+    of their address sets).
 
-    *further_addresses* is the priority for what pods send with other addresses than their own, such as one that they share. No group has
+    *further_addresses* is the priority for what pods send with other addresses than their own, such as one that they share. No set has
     those. So there the place decides: a packet is routed on the node of the pod that sends it.
 
     Unless something has *bound* the port, pods reach the node like any host outside.
@@ -68,8 +72,8 @@ def policies(
         for address in node.internal_ips:
             if bound and (":" in address) == (family == "6"):
                 yield _reroute(router, to_nodes, f"ip{family}.dst == {address}", join, {"node": name, "address-family": family})
-        yield _reroute(router, same_node, f"ip{family}.src == ${pods}_ip{family}", join, {"node": name}, chain=RETURN_CHAIN)
-        # only where the group says nothing: in ovn-trace this is true for every node
+        yield _reroute(router, same_node, f"ip{family}.src == ${pods}_v{family}", join, {"node": name}, chain=RETURN_CHAIN)
+        # only where the set says nothing: in ovn-trace this is true for every node
         here = f'ip{family} && is_chassis_resident("{lease.port}")'
         yield _reroute(router, further_addresses, here, join, {"node": name}, chain=RETURN_CHAIN)
 

@@ -18,6 +18,7 @@ class NodeConfig(Settings):
     """*cidr* and *gateway* are used when the join Subnet is created, at the first start. *node_ports* is the API server's range.
 
     *local_dns* are the addresses of a DNS cache that runs on every node. *some_excluded*: not all nodes run an agent.
+    *port_groups*: each node has its port group, even if no row of ours uses it.
     """
 
     cidr: str = "100.64.0.0/16"
@@ -25,6 +26,7 @@ class NodeConfig(Settings):
     node_ports: str = Field(default="30000-32767", pattern=r"^\d{1,5}-\d{1,5}$")
     local_dns: tuple[str, ...] = ()
     some_excluded: bool = False
+    port_groups: bool = False
 
     @field_validator("local_dns")
     @classmethod

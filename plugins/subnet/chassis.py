@@ -1,11 +1,18 @@
-"""What the option ``requested-chassis`` of a port calls the nodes."""
+"""Nodes as chassis: what the option ``requested-chassis`` of a port calls them, and the row of their template variables."""
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
 
-from ovnloom.sdk import NODES, SUBNETS, RowKey, View
-from ovnloom.sdk.names import CHASSIS, REMOTE_TUNNELS
+from ovnloom.sdk import NODES, SUBNETS, Node, Row, RowKey, View
+from ovnloom.sdk.names import CHASSIS, IN_USE, REMOTE_TUNNELS
+
+
+def template_variables(node: Node, view: View) -> Iterator[Row]:
+    """Several plugins add variables to this row. Each change of it makes ovn-northd recompute, so it exists only while one needs it."""
+    key = RowKey("Chassis_Template_Var", node.metadata.annotations.get(CHASSIS, ""))
+    if key.key and IN_USE in view.map_entries(key, "external_ids"):
+        yield Row(key.table, {"chassis": key.key})
 
 
 def requested_chassis(nodes: Sequence[str], join_subnet: str, view: View) -> Sequence[str]:

@@ -11,7 +11,7 @@ from msgspec.structs import replace as replace_struct
 from ovnloom.plugins.subnet import changes, crds, kept, machines, model, mtu, networks, node_network, reservations, rows
 from ovnloom.plugins.subnet.annotations import annotated_addresses, ignored_changes
 from ovnloom.plugins.subnet.candidates import bound_subnets, subnets_of_namespace, with_switch, with_vpc
-from ovnloom.plugins.subnet.chassis import requested_chassis
+from ovnloom.plugins.subnet.chassis import requested_chassis, template_variables
 from ovnloom.plugins.subnet.fields import FIELDS
 from ovnloom.plugins.subnet.kubevirt import INSTANCES, MIGRATION_JOB, MIGRATIONS, VIRTUAL_MACHINES, Instance, VirtualMachine
 from ovnloom.plugins.subnet.metrics import of_subnets
@@ -194,6 +194,8 @@ class SubnetPlugin(Plugin):
                 yield rows.namespace_annotations(obj, subnets or ([default] if default else []))
                 if obj.metadata.name == self.cluster.namespace:  # where the API server looks, see external-ips.yaml of the chart
                     yield Annotations(key_of(NAMESPACES, obj), {TENANTS: tenants.answer(self.cluster, view)})
+            case Node():
+                yield from template_variables(obj, view)
             case Pod():
                 yield from self._pod(obj, view)
             case Ip() if kept.is_kept(obj, view) and (lease := view.lease(obj.metadata.name)):
@@ -468,7 +470,7 @@ class SubnetPlugin(Plugin):
             options = rows.bound_on(requested_chassis(nodes, self.cluster.node_switch, view))
             yield rows.port(lease, meta.namespace, name, allowed, receives_unknown=unknown, options=options)
             if subnet.spec.vpc == self.cluster.router:
-                yield rows.node_group_member(lease, view.node_group(source.spec.node_name))
+                yield from rows.node_group_member(lease, view.node_group(source.spec.node_name))
             if tenants.asks_to_route(source):  # the agent drops router advertisements of all other pods
                 ip_annotations[MAY_ROUTE] = "true" if unknown or not allowed else "false"
         yield rows.pod_annotations(pod, lease, subnet, view.default_gateways(subnet) or subnet.spec.gateway)

@@ -161,9 +161,11 @@ def bound_on(nodes: Sequence[str]) -> Mapping[str, str]:
     return chosen | {"activation-strategy": "rarp"} if len(nodes) > 1 else chosen
 
 
-def node_group_member(lease: AddressLease, group: str) -> SetElement:
-    """Makes the pod's port a member of *group*, the port group of its node. Only for pods of the default VPC."""
-    return SetElement(RowKey("Port_Group", group), "ports", RowKey("Logical_Switch_Port", lease.port))
+def node_group_member(lease: AddressLease, group: str) -> Iterator[SetElement]:
+    """Adds the pod to *group*, the port group of its node, and to the address sets of that name. Only for pods of the default VPC."""
+    yield SetElement(RowKey("Port_Group", group), "ports", RowKey("Logical_Switch_Port", lease.port))
+    for address in lease.addresses:
+        yield SetElement(RowKey("Address_Set", f"{group}_v{6 if ':' in address else 4}"), "addresses", address)
 
 
 def with_spelled_mac(lease: AddressLease, spelled: str) -> AddressLease:

@@ -187,7 +187,7 @@ async def test_endpoints_of_the_senders_zone(family: int) -> None:
         comparison = made.desired(TraceRequest.read(f"dual/on-{name}", "svc/default/near"))
         assert comparison.desired.backends == ((address(end), 8080),)
         await made.ask_southbound(comparison)
-        assert "ovn-trace is not asked: who answers differs by node" in report.text(comparison)
+        assert "ovn-trace is not asked: the path differs by node" in report.text(comparison)
 
 
 def test_a_tunnel_to_an_ipv6_address_is_found_in_the_switch(world: FakeCluster) -> None:

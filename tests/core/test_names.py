@@ -14,8 +14,10 @@ from ovnloom.core.kube.kinds import IPS, NODES, PODS
 from ovnloom.core.kube.names import LONGEST_LABEL, LONGEST_NAME, distinct_node_port, in_ovn, pod_port, truncate_with_hash
 from ovnloom.plugins.node.agent import NodeAgent
 from ovnloom.plugins.node.plugin import NodePlugin
+from ovnloom.plugins.node.settings import NodeConfig
 from ovnloom.plugins.subnet.plugin import SubnetPlugin
 from ovnloom.plugins.vpc.plugin import VpcPlugin
+from ovnloom.sdk import ClusterConfig
 from ovnloom.sdk.testing import FakeCluster, pod
 
 SUBDOMAIN = re.compile(r"[a-z0-9]([-a-z0-9]*[a-z0-9])?(\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*")
@@ -53,7 +55,7 @@ def test_nodes_whose_names_become_alike_have_groups_of_their_own() -> None:
     """Whoever comes first; one that is alone has the plain name."""
     seen = set()
     for order in permutations(["a-b", "a.b", "a-b.c"]):
-        world = FakeCluster(VpcPlugin, SubnetPlugin, NodePlugin)
+        world = FakeCluster(VpcPlugin, SubnetPlugin, NodePlugin(NodeConfig(port_groups=True), ClusterConfig()))
         for number, name in enumerate(order):
             status = {"addresses": [{"type": "InternalIP", "address": f"192.0.2.{number + 1}"}]}
             world.apply({"apiVersion": "v1", "kind": "Node", "metadata": {"name": name}, "status": status})

@@ -64,8 +64,8 @@ def test_of_a_changed_row_only_what_changes_is_said() -> None:
     made = world()
     made.apply(subnet())
     plan = planned(made, pod("web"))
-    group = change_of(plan, "Port_Group", "node.n1")
-    assert group.columns == {"ports": {"added": ["web.default"], "removed": []}}
+    group = change_of(plan, "Address_Set", "node.n1_v4")
+    assert group.columns == {"addresses": {"added": ["10.16.0.2"], "removed": []}}
     assert group.reasons == (Reason("subnet", "pods/default/web"),) and not group.housekeeping
     assert change_of(plan, "Logical_Switch", "ovn-default").housekeeping
     assert ("create", "ips.kubeovn.io/web.default") in {(write.verb, str(write.key)) for write in plan.writes}

@@ -175,7 +175,7 @@ def test_a_pod_that_joins_changes_one_row_of_each_family_and_renders_nobody() ->
     world.put(labelled("b", "red", {"app": "web"}))
     batch = world.engine.step(world.database.replica)
     changed = [op for unit in batch.units for op in unit.ops if op.table == "Address_Set"]
-    assert len(changed) == 1
+    assert len(changed) == 2  # that of its node, too
     assert not [key for key in batch.rendered if key.resource == "statefulsets.apps"]
     assert [unit.key.name for unit in batch.units] == ["b"], "its membership is committed together with its port"
 

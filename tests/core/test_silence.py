@@ -90,7 +90,7 @@ def test_selector_sets_wait_for_pods_only() -> None:
     node = {"apiVersion": "v1", "kind": "Node", "metadata": {"name": "n1"}, "status": {"addresses": [
         {"type": "InternalIP", "address": "192.168.0.2"}]}}  # fmt: skip
     world.apply(node, namespace("default"), pod("p", labels={"app": "web"}), pod("q", labels={"app": "web"}))
-    [name] = [name for name in world.rows("Address_Set") if name.endswith("_v4")]
+    [name] = [name for name in world.rows("Address_Set") if name.startswith("as.") and name.endswith("_v4")]
     assert len(world.rows("Address_Set")[name]["addresses"]) == 2
     world.put({**pod("p", labels={"app": "else"})})
     switches.fails = BUG
@@ -118,7 +118,7 @@ def test_a_silent_pod_stays_in_its_selector_sets() -> None:
     node = {"apiVersion": "v1", "kind": "Node", "metadata": {"name": "n1"}, "status": {"addresses": [
         {"type": "InternalIP", "address": "192.168.0.2"}]}}  # fmt: skip
     world.apply(node, namespace("default"), pod("p", labels={"app": "web"}), pod("q", labels={"app": "web"}))
-    [name] = [name for name in world.rows("Address_Set") if name.endswith("_v4")]
+    [name] = [name for name in world.rows("Address_Set") if name.startswith("as.") and name.endswith("_v4")]
     before = world.rows("Address_Set")[name]["addresses"]
     doubter.fails = BUG
     again = world.restarted()
@@ -131,7 +131,7 @@ NODE = {"apiVersion": "v1", "kind": "Node", "metadata": {"name": "n1"}, "status"
 
 def web(world: FakeCluster) -> set[str]:
     """The addresses of the application web, as the database has them; the ports agree."""
-    [name] = [name for name in world.rows("Address_Set") if name.endswith("_v4")]
+    [name] = [name for name in world.rows("Address_Set") if name.startswith("as.") and name.endswith("_v4")]
     found = set(world.rows("Address_Set")[name]["addresses"])
     ports = [row for row in world.rows("Logical_Switch_Port").values() if row.uuid in world.rows("Port_Group")["web"]["ports"]]
     assert {text.split()[1] for row in ports for text in row["addresses"]} == found

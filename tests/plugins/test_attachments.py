@@ -57,7 +57,7 @@ def test_a_policy_holds_on_the_interfaces_in_its_networks(
     addresses = {ip.spec.ip_address: ip.spec.subnet for ip in cluster.caches[IPS.resource].all()}
     for state in (cluster, cluster.restarted()):
         assert members(state, "shut.default") == ports
-        [match] = {str(row["match"]) for row in state.rows("ACL").values() if "_v4" in str(row["match"])}
+        [match] = {str(row["match"]) for row in state.rows("ACL").values() if "$as." in str(row["match"]) and "_v4" in str(row["match"])}
         named = match.partition("$")[2].partition("_v4")[0]
         assert {addresses[str(one)] for one in state.rows("Address_Set")[f"{named}_v4"]["addresses"]} == peers
     cluster.apply(pod("web", annotations={NETWORKS: ""}))

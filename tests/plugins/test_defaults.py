@@ -31,12 +31,14 @@ def test_rows_of_the_worked_example(world: FakeCluster) -> None:
         (30000, "ip4.dst == 192.168.0.2"): ("reroute", {"100.64.0.2"}),
         (30100, f"ip4.dst == $nodes.ip4 && ({returning})"): ("jump", set()),
         (29000, "ip4.src == $distributed.ip4"): ("jump", set()),
-        (32761, "ip4.src == $node.n1_ip4"): ("reroute", {"100.64.0.2"}),
+        (32761, "ip4.src == $node.n1_v4"): ("reroute", {"100.64.0.2"}),
         (32760, 'ip4 && is_chassis_resident("node-n1")'): ("reroute", {"100.64.0.2"}),
     }
     chains = {(*r["jump_chain"], "from", *r["chain"]) for r in world.rows("Logical_Router_Policy").values()}
     assert chains == {("from",), ("home", "from"), ("from", "home")}
     assert {name: row["addresses"] for name, row in world.rows("Address_Set").items()} == {
+        "node.n1_v4": {"10.16.0.2"},
+        "node.n1_v6": set(),
         "nodes.ip4": {"192.168.0.2"},
         "nodes.ip6": set(),
         "distributed.ip4": {"10.16.0.0/16"},
@@ -48,11 +50,9 @@ def test_rows_of_the_worked_example(world: FakeCluster) -> None:
     [address] = switch_ports["p.d"]["addresses"]
     assert address.endswith(" 10.16.0.2")
     assert switch_ports["p.d"]["external_ids"]["pod"] == "d/p"
-    groups = world.rows("Port_Group")
-    assert set(groups) == {"node.n1"}
-    port = switch_ports["p.d"].uuid
-    assert groups["node.n1"]["ports"] == {port}
-    assert all(row["external_ids"]["vendor"] == "kube-ovn" for rows in (switch_ports, ports, groups) for row in rows.values())
+    sets = world.rows("Address_Set")
+    assert sets["node.n1_v4"]["addresses"] == {"10.16.0.2"} and not world.rows("Port_Group")
+    assert all(row["external_ids"]["vendor"] == "kube-ovn" for rows in (switch_ports, ports, sets) for row in rows.values())
 
 
 def test_policies_grow_with_nodes_and_subnets_not_with_their_product(world: FakeCluster) -> None:
@@ -112,7 +112,7 @@ def test_a_pod_costs_two_writes_and_one(world: FakeCluster) -> None:
     world.delete(PODS, "p", "d")
     assert {k: n for k, n in counts(world.writes).items() if k[0] != "status"} == {("delete", "ips.kubeovn.io"): 1}
     assert "p.d" not in world.rows("Logical_Switch_Port")
-    assert world.rows("Port_Group")["node.n1"]["ports"] == set()
+    assert world.rows("Address_Set")["node.n1_v4"]["addresses"] == set()
 
 
 def test_a_restart_writes_nothing(world: FakeCluster) -> None:

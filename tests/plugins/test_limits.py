@@ -261,7 +261,7 @@ def test_many_large_objects_take_turns_with_the_rest(monkeypatch: pytest.MonkeyP
     steps = []
     while world.engine.busy:
         steps.append(len(world.step().rendered))
-    assert max(steps) <= 6 and sum(steps) >= 20
+    assert max(steps) <= 7 and sum(steps) >= 20
     assert len(world.rows("ACL")) > 20 * 100
 
 

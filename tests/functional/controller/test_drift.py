@@ -33,24 +33,24 @@ async def test_what_is_changed_or_deleted_by_hand_is_repaired_and_told(cluster: 
         await until(lambda: cluster.routed(path) and at_rest(controller))
         port, pod = f"{path.rpartition('/')[2]}.default", path.rpartition("/")[2]
         before = await asyncio.to_thread(rows, cluster, "Logical_Switch_Port")
-        groups = await asyncio.to_thread(rows, cluster, "Port_Group")
+        sets = await asyncio.to_thread(rows, cluster, "Address_Set")
 
         def same() -> bool:
-            return rows(cluster, "Logical_Switch_Port") == before and rows(cluster, "Port_Group") == groups
+            return rows(cluster, "Logical_Switch_Port") == before and rows(cluster, "Address_Set") == sets
 
         for meddle in (
             ("lsp-del", port),
             ("lsp-set-addresses", port, "02:00:00:00:00:01 10.16.0.200"),
             ("clear", "Logical_Switch_Port", port, EXTERNAL),
             ("set", "Logical_Switch_Port", port, "name=stolen"),
-            ("pg-del", "node.n1"),
-            ("clear", "Port_Group", "node.n1", "ports"),
+            ("destroy", "Address_Set", "node.n1_v4"),
+            ("clear", "Address_Set", "node.n1_v4", "addresses"),
         ):
             await asyncio.to_thread(cluster.ovn.nbctl, *meddle)
             await until(same, what=f"not repaired after ovn-nbctl {' '.join(meddle)}")
         await until(lambda: at_rest(controller))
         assert metric(controller, "Logical_Switch_Port", "subnet") == 4
-        assert metric(controller, "Port_Group", "node") == 3  # it had lost the port that was deleted, too
+        assert metric(controller, "Address_Set", "node") == 2
         events = await until(lambda: [e for e in cluster.events("DriftRepaired") if e["involvedObject"]["name"] == pod])
         assert events[0]["message"] == (
             f"Logical_Switch_Port/{port} was changed or deleted in the northbound database by somebody else; it is as it should be again"

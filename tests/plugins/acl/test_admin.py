@@ -124,7 +124,7 @@ def test_answers_find_back(world: FakeCluster) -> None:
     """A switch without any allow-related list would keep no connections in mind."""
     world.apply(admin_policy(egress=[egress("Deny", networks=["0.0.0.0/0"])]))
     assert [match for _, _, _, match, action in acls(world, "strict") if action == "allow-related"] == ["outport == @strict && ip4 && ip6"]
-    assert acls(world, "node.n1")
+    assert acls(world, "ovn-default")
 
 
 RULE = {"action": "Allow", "from": [{"namespaces": {}}]}
@@ -172,9 +172,9 @@ def test_policies_of_one_priority_are_all_enforced(world: FakeCluster) -> None:
 
 def test_only_the_baseline_keeps_a_pod_from_its_own_node(world: FakeCluster) -> None:
     world.apply(admin_policy(ingress=[RULE]))
-    actions = {(direction, match.split("==")[-1].strip()): action for direction, _, _, match, action in acls(world, "node.n1")}
-    assert actions["to-lport", "192.168.0.2"] == "allow-related", "the kubelet's probes"
-    assert actions["from-lport", "192.168.0.2"] == "pass"
+    actions = {(direction, match.split("==")[-1].strip()): action for direction, _, _, match, action in acls(world, "ovn-default")}
+    assert actions["to-lport", "{^internal_ips_v4}"] == "allow-related", "the kubelet's probes"
+    assert actions["from-lport", "{^internal_ips_v4}"] == "pass"
 
 
 def ready(world: FakeCluster, kind: Kind[Any], name: str) -> dict[str, Any]:

@@ -48,7 +48,7 @@ def test_a_peer_that_joins_changes_one_address_set(world: FakeCluster, policy: d
     assert not [key for key in rendered if "polic" in key.resource]
     with watched(world) as transactions:
         world.delete(PODS, "f", "default")
-    gone = [op for ops in transactions for op in ops if op.table in ("ACL", "Address_Set")]
+    gone = [op for ops in transactions for op in ops if op.table in ("ACL", "Address_Set") and not of_node(world, op)]
     assert outlines(gone) == [("Mutate", "Address_Set")]
 
 
@@ -77,7 +77,8 @@ def test_two_families_are_two_sets(world: FakeCluster) -> None:
     world.apply(network_policy(ingress=[{"from": [FRONT]}]))
     with watched(world) as transactions:
         world.apply(pod("f", labels={"app": "front"}, annotations={"ovn.kubernetes.io/logical_switch": "dual"}))
-    assert outlines([op for ops in transactions for op in ops if op.table == "Address_Set"]) == [("Mutate", "Address_Set")] * 2
+    changed = [op for ops in transactions for op in ops if op.table == "Address_Set" and not of_node(world, op)]
+    assert outlines(changed) == [("Mutate", "Address_Set")] * 2
 
 
 def test_a_change_of_a_policy_writes_its_own_rows_in_one_transaction(world: FakeCluster) -> None:

@@ -23,7 +23,7 @@ from ovnloom.plugins.acl.admin_rows import group_name as admin_group
 from ovnloom.plugins.acl.model import NETWORK_POLICIES, NetworkPolicy
 from ovnloom.sdk.testing import FakeCluster, pod
 from tests.plugins.acl.conftest import AclPlugin, NodePlugin, SubnetPlugin, VpcPlugin
-from tests.plugins.acl.words import namespace, network_policy, node, ports, watched
+from tests.plugins.acl.words import namespace, network_policy, node, ports, subnet, watched
 
 OPEN: dict[str, Any] = {"policyTypes": ["Ingress"], "ingress": [{}]}
 SHUT: dict[str, Any] = {"policyTypes": ["Ingress"]}
@@ -57,6 +57,7 @@ def test_a_policy_does_not_take_the_group_of_a_node(world: FakeCluster, host: st
     world.apply(network_policy(name, space, **OPEN))
     mine = groups(world)[f"{space}/{name}"]
     assert not ports(world, mine) and mine.startswith("np_node.")
+    world.apply(subnet(acls=[{"direction": "to-lport", "priority": 1, "match": f"outport == @{node_group(host)}", "action": "drop"}]))
     assert ports(world, node_group(host)) == {"vault.bank"}
 
 

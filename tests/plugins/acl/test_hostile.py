@@ -14,7 +14,8 @@ from tests.plugins.acl.words import acls, addresses, admin_policy, namespace, ne
 
 EVIL = ['"; drop', "a || ip", "$other_v4", "@other", "} || 1 || ip4.src == {0.0.0.0/0", "\\", "x\ny", "🦑"]
 WORDS = re.compile(
-    r"[@$][\w.]+|\b(ip4|ip6|tcp|udp|sctp|ip|src|dst|inport|outport|ct\.est|ct_mark\.blocked)\b|\b\d[\d.]*(/\d+)?|[\s&|=!<>(){},.]"
+    r"[@$][\w.]+|\^internal_ips_v[46]|flags\.loopback|"
+    r"\b(ip4|ip6|tcp|udp|sctp|ip|src|dst|inport|outport|ct\.est|ct_mark\.blocked)\b|\b\d[\d.]*(/\d+)?|[\s&|=!<>(){},.]"
 )
 
 
@@ -58,7 +59,7 @@ def test_only_numbers_and_names_of_ours_get_into_a_match(world: FakeCluster, evi
     for row in world.rows("ACL").values():
         match = str(row["match"]).replace(HAIRPIN_IPS["ip6"], "6")
         assert plain(match), match
-        parse(str(row["match"]))
+        parse(str(row["match"]).replace("^internal_ips_v4", "192.168.0.2"))
     assert list(world.rows("Meter")) == ["acl-log"]
     for table in ("Address_Set", "Port_Group"):
         assert all(re.fullmatch(r"[A-Za-z_.][A-Za-z0-9_.]*", name) for name in world.rows(table))

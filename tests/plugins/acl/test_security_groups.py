@@ -275,9 +275,9 @@ def test_of_two_equal_rules_one_stays_when_the_other_goes(world: FakeCluster) ->
 
 
 def test_probes_pass_with_security_groups_alone(world: FakeCluster) -> None:
-    assert not acls(world, "node.n1")
+    assert not acls(world, "ovn-default")
     world.apply(security_group("web"), member("p", "web"))
-    assert acls(world, "node.n1")
+    assert acls(world, "ovn-default")
 
 
 def test_lists_of_a_subnet(world: FakeCluster) -> None:

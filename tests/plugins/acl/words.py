@@ -9,6 +9,7 @@ from typing import Any
 from ovnloom.cli.trace.walk import Packet
 from ovnloom.core.base.net import address
 from ovnloom.core.engine.batch import Batch
+from ovnloom.core.kube.names import CHASSIS
 from ovnloom.core.kube.resource import Key
 from ovnloom.core.ovn.ops import Op
 from ovnloom.sdk.testing import FakeCluster
@@ -16,7 +17,12 @@ from ovnloom.sdk.testing import FakeCluster
 
 def node(name: str, *addresses: str, **labels: str) -> dict[str, Any]:
     status = {"addresses": [{"type": "InternalIP", "address": address} for address in addresses]}
-    return {"apiVersion": "v1", "kind": "Node", "metadata": {"name": name, "labels": labels}, "status": status}
+    return {
+        "apiVersion": "v1",
+        "kind": "Node",
+        "metadata": {"name": name, "labels": labels, "annotations": {CHASSIS: f"chassis-{name}"}},
+        "status": status,
+    }
 
 
 def namespace(name: str, **labels: str) -> dict[str, Any]:

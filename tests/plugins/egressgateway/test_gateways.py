@@ -286,7 +286,7 @@ def test_the_default_vpc_with_a_macvlan_in_the_network_of_the_nodes() -> None:
     cluster.apply(gateway(**spec, policies=[{"snat": True, "ipBlocks": ["10.16.0.0/16", "100.64.0.0/10"]}]))
     start(cluster, "a", "n2")
     [local] = [row["match"] for row in cluster.rows("Logical_Router_Policy").values() if row["priority"] == 29150]
-    assert local.startswith("ip4.src == $node.n2_ip4 && ") and status(cluster)["ready"] and not cluster.failures
+    assert local.startswith("ip4.src == $node.n2_v4 && ") and status(cluster)["ready"] and not cluster.failures
     assert min(sources(cluster) - {"10.16.0.0/16"}, key=net.network) == "100.65.0.0/16", "what nodes send is never carried"
 
 

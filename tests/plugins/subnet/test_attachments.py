@@ -15,6 +15,7 @@ import pytest
 from ovnloom.core.kube.attachments import interfaces_of
 from ovnloom.core.kube.names import DEFAULT_NETWORK, NETWORKS, port_of
 from ovnloom.plugins.node.plugin import NodePlugin
+from ovnloom.plugins.node.settings import NodeConfig
 from ovnloom.plugins.subnet.plugin import SubnetPlugin
 from ovnloom.plugins.vpc.plugin import VpcPlugin
 from ovnloom.sdk import IPS, NETWORK_ATTACHMENT_DEFINITIONS, PODS, STATEFULSETS, SUBNETS, ClusterConfig, Ip, RowKey, Subnet
@@ -73,7 +74,8 @@ def state(cluster: FakeCluster) -> dict[str, dict[str, Any]]:
 
 @pytest.mark.parametrize("steps", SCENES.values(), ids=["pods", "StatefulSet"])
 def test_as_kube_ovn(steps: list[dict[str, Any]]) -> None:
-    cluster = FakeCluster(VpcPlugin, SubnetPlugin, NodePlugin, cluster=ClusterConfig(tenants="trusting"))
+    config = ClusterConfig(tenants="trusting")
+    cluster = FakeCluster(VpcPlugin, SubnetPlugin, NodePlugin(NodeConfig(port_groups=True), config), cluster=config)
     cluster.apply(node("node1"), node("node2", "192.0.2.2"))
     recorded = Recorded()
     for step in steps:

@@ -106,7 +106,8 @@ class Machine:
         cluster, nodes = self.cluster, [one["spec"]["nodeName"] for one in pods]
         row, ip = cluster.rows("Logical_Switch_Port")[port], cluster.get(IPS, port)
         assert row["options"] == {"requested-chassis": ",".join(nodes), **({"activation-strategy": "rarp"} if len(nodes) > 1 else {})}
-        assert [name for name, group in cluster.rows("Port_Group").items() if row.uuid in group["ports"]] == [f"node.{nodes[0]}"]
+        address = min(row["addresses"]).split()[1]
+        assert [name for name, held in cluster.rows("Address_Set").items() if address in held["addresses"]] == [f"node.{nodes[0]}_v4"]
         assert (ip.spec.node_name, ip.metadata.annotations[MACHINE_PODS]) == (nodes[0], ",".join(one["metadata"]["uid"] for one in pods))
         before, again = cluster.database.transactions, cluster.restarted()
         assert (again.database.transactions, [write for write in again.writes if write.key.resource == IPS.resource]) == (before, [])

@@ -29,7 +29,7 @@ def test_all_has_the_name_of_the_machine(world: FakeCluster) -> None:
     world.apply(launcher("virt-launcher-db-x1"))
     port = world.rows("Logical_Switch_Port")["db.lab"]
     assert port["external_ids"]["pod"] == "lab/db" and port["options"] == {"requested-chassis": "n1"}
-    assert port.uuid in world.rows("Port_Group")["node.n1"]["ports"]
+    assert min(port["addresses"]).split()[1] in world.rows("Address_Set")["node.n1_v4"]["addresses"]
     ip = world.get(IPS, "db.lab")
     assert (ip.spec.pod_name, ip.spec.pod_type, ip.spec.node_name) == ("db", "VirtualMachine", "n1")
     assert note(world, "virt-launcher-db-x1", "virtualmachine") == "db"
@@ -83,12 +83,12 @@ def test_two_pods_have_the_port_while_a_machine_moves(world: FakeCluster) -> Non
     assert note(world, "target", "ip_address") == note(world, "source", "ip_address") == held
     port = world.rows("Logical_Switch_Port")["db.lab"]
     assert port["options"] == {"requested-chassis": "n1,n2", "activation-strategy": "rarp"}
-    assert port.uuid in world.rows("Port_Group")["node.n1"]["ports"]
+    assert min(port["addresses"]).split()[1] in world.rows("Address_Set")["node.n1_v4"]["addresses"]
     assert world.restarted().database.transactions == world.database.transactions
     world.apply(source | {"status": {"phase": "Succeeded"}})  # it has moved
     moved = world.rows("Logical_Switch_Port")["db.lab"]
     assert moved.uuid == port.uuid and moved["addresses"] == port["addresses"] and moved["options"] == {"requested-chassis": "n2"}
-    assert [port.uuid in world.rows("Port_Group")[f"node.{name}"]["ports"] for name in ("n1", "n2")] == [False, True]
+    assert [len(world.rows("Address_Set")[f"node.{name}_v4"]["addresses"]) for name in ("n1", "n2")] == [0, 1]
     assert world.get(IPS, "db.lab").spec.node_name == "n2"
     world.delete(PODS, "source", "lab")
     lease = world.engine.ipam.lease("db.lab")
