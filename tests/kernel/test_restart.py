@@ -10,9 +10,18 @@ import pytest
 
 from tests.packaging.box import wait_for
 from tests.packaging.conftest import product_root
-from tests.packaging.switches import SwitchNode, traffic, two_nodes
+from tests.packaging.switches import SwitchNode, connects, traffic, two_nodes
 
 pytestmark = pytest.mark.kernel
+
+DAEMONS_OF_NOBODY = """set -e
+chown -R nobody: /run/openvswitch /run/ovn /etc/openvswitch
+caps=+net_admin,+net_raw,+net_broadcast socket=unix:/run/openvswitch/db.sock
+for daemon in "ovsdb-server --remote=p$socket /etc/openvswitch/conf.db" "ovs-vswitchd $socket" "ovn-controller $socket"; do
+  setpriv --reuid=65534 --regid=65534 --clear-groups --inh-caps=$caps --ambient-caps=$caps $daemon --detach --pidfile --overwrite-pidfile
+done
+rm -f /run/openvswitch/br-int.saved
+"""
 
 
 @pytest.fixture(scope="module")
@@ -81,3 +90,15 @@ def test_the_upgrade_from_the_released_version_loses_nothing(node: SwitchNode) -
         node.start().wait_started()
         released.kill()
     assert lost.pings == 0
+
+
+@pytest.mark.on_demand
+def test_a_takeover_from_daemons_of_another_user_loses_nothing(node: SwitchNode) -> None:
+    """That is how Kube-OVN runs them."""
+    node.owner.end()
+    node.box.shell(DAEMONS_OF_NOBODY)
+    wait_for(lambda: node.reaches_other_pod() and connects(node))
+    with traffic(node) as lost:
+        node.start().wait_started()
+    assert lost.pings == 0 and "there are no saved flows" not in node.owner.log.read_text()
+    assert node.box.run("stat", "-c", "%u", "/run/openvswitch/db.sock").strip() == "0"

@@ -18,7 +18,8 @@ RELEASED = Path(__file__).with_name("released")
 PROBE = (Path(__file__).parents[1] / "e2e/probe.py").read_text()
 CENTRAL = {"RUN_DIR": "/tmp/run", "DB_DIR": "/tmp/db", "POD_IP": "192.0.2.1"}
 PORT, VIP = "10668", "10.96.0.1"
-CAPABILITIES = "--bounding-set=-all,+net_admin,+net_broadcast,+net_raw,+dac_override"  # the chart's, with DISABLE_MODULES_MANAGEMENT
+# The chart's, with DISABLE_MODULES_MANAGEMENT.
+CAPABILITIES = "--bounding-set=-all,+net_admin,+net_broadcast,+net_raw,+dac_override,+kill,+chown"
 # As a container: when its first process ends, so do all others.
 CONTAINER = 'setsid "$@" & echo $! >/tmp/$POD_UID.pid; wait $!; status=$?; pkill -KILL -s $!; exit $status'
 WORKLOAD = """

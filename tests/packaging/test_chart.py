@@ -79,7 +79,8 @@ def test_only_the_userspace_switch_is_privileged(manifests: list[Manifest]) -> N
             context = part["securityContext"]
             if name == "ovs-ovn":
                 # what ovs-vswitchd keeps of root when it is started with --user, and what start-ovs.sh needs
-                assert set(context["capabilities"]["add"]) == {"NET_ADMIN", "NET_BROADCAST", "NET_RAW", "SYS_MODULE", "DAC_OVERRIDE"}
+                after_kube_ovn = {"DAC_OVERRIDE", "KILL", "CHOWN"}
+                assert set(context["capabilities"]["add"]) == {"NET_ADMIN", "NET_BROADCAST", "NET_RAW", "SYS_MODULE", *after_kube_ovn}
                 assert context["capabilities"]["drop"] == ["ALL"] and "privileged" not in context
                 without = find(render(networking={"ENABLE_SSL": False}), kind, name)["spec"]["template"]["spec"]
                 assert without["automountServiceAccountToken"] is False  # it asks for nothing but the node's certificate

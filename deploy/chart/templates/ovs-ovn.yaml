@@ -48,6 +48,8 @@ spec:
                 - SYS_MODULE  # openvswitch, geneve, vxlan
                 {{- end }}
                 - DAC_OVERRIDE  # Kube-OVN gave the node's folders to another user
+                - KILL  # a takeover ends the daemons of that user
+                - CHOWN  # and lets its switch use our database until then
             {{- end }}
           env:
             - name: NODE_NAME

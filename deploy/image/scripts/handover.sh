@@ -57,7 +57,7 @@ end_daemon() { # end_daemon DAEMON: returns when none runs
   local pid
   pid=$(running "$1") || return 0
   ./events.py end "$pid" && return
-  # It runs as another user, as Kube-OVN's do, or under another AppArmor profile.
+  # It runs under another AppArmor profile.
   if [ "$1" = ovn-controller ]; then ovs-appctl -t "/run/ovn/$1.$pid.ctl" exit --restart; else ovs-appctl -t "$R/$1.$pid.ctl" exit; fi || return 1
   ! await "$pid" false
 }

@@ -61,8 +61,14 @@ check_node() { # before anything is taken from another Pod
 
 prepare_database() { freeze_former_pod && end_daemon ovsdb-server && rm -f $R/db.sock $R/ovsdb-server.*.ctl; }
 run_database() { log_to openvswitch/ovsdb-server && exec ovsdb-server "${LOGGING[@]}" --pidfile --overwrite-pidfile --remote=punix:$R/db.sock $C/conf.db; }
+admit_former_switch() { # Kube-OVN's runs as nobody. Without its database it handles no packet, and does not tell its flows
+  local pid user
+  pid=$(running ovs-vswitchd) && read -r _ user _ < <(grep ^Uid: "/proc/$pid/status") && ((user != EUID)) || return 0
+  chown "$user" $R/db.sock
+}
 started_database() {
   await "$R $1" test -S $R/db.sock || return 0
+  admit_former_switch
   [ -z "${LIVED:-}" ] || give_nics_back # while it was down, kube-ovn-cni may have given a NIC back without removing its bridge
   await "$R $1" test ! -S $R/db.sock || return 0
   nap 1 # a server that ends deletes its socket itself

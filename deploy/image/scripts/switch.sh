@@ -85,6 +85,7 @@ prepare_switch() {
   vsctl set Open_vSwitch . other_config:flow-restore-wait=true || ! has_required_flows || return 1
   ! running ovs-vswitchd >/dev/null || ./flows.py save
   [ -z "$stopping" ] && end_daemon ovs-vswitchd || return 1
+  [ -O $R/db.sock ] || chown "$EUID" $R/db.sock
   rm -f $R/*.mgmt $R/*.snoop $R/ovs-vswitchd.*.ctl # stale sockets look as if the switch were there
 }
 run_switch() { log_to openvswitch/ovs-vswitchd && exec ovs-vswitchd "${LOGGING[@]}" --pidfile --overwrite-pidfile unix:$R/db.sock; }
