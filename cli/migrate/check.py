@@ -38,7 +38,11 @@ OTHER_PARTS = {
     "deployment/ovn-ic-controller": "leave the joined clusters first, and join them again with the plugin interconnect",
     "daemonset/ovs-ovn-dpdk": "ovnloom has no DPDK",
 }
-NODE_FACTS = {"input": "iptables -S INPUT | head -1", "bonds": "ovs-vsctl -t 10 --bare --columns=name,interfaces list Port | grep -B1 ' '"}
+NODE_FACTS = {
+    "input": "iptables -S INPUT | head -1",
+    "bonds": "ovs-vsctl -t 10 --bare --columns=name,interfaces list Port | grep -B1 ' '",
+    "datapath": "ovs-vsctl -t 10 get Bridge br-int datapath_type",
+}
 GATEWAYS = ("vpc-nat-gateways.kubeovn.io", "vpc-egress-gateways.kubeovn.io")  # their workloads are replaced
 EGRESS_GATEWAY_ROWS = "/VEG."
 KEPT_KINDS = ("Node", "Pod", "Service", "NetworkPolicy")  # beside the custom resources
@@ -147,6 +151,10 @@ def _check_nodes(cluster: Cluster, report: Report) -> None:
         if "-P INPUT DROP" in facts["input"]:
             fix = "let its firewall accept what Pods send to the node (docs/distributions.md)"
             report.differences.append(Finding(subject, f"it drops input by default, and Kube-OVN's rules that accept Pods go; {fix}"))
+        datapath = "netdev" if "netdev" in facts["datapath"] else "system"
+        if datapath != report.values["networking"].get("DATAPATH_TYPE", "system"):
+            nic = ", and networking.IFACE to the tunnels' NIC instead of its bridge" if datapath == "netdev" else ""
+            report.blockers.append(Finding(subject, f"its switch has another datapath; set networking.DATAPATH_TYPE={datapath}{nic}"))
         if bond := facts["bonds"].partition("\n")[0]:
             report.blockers.append(Finding(subject, f"{bond} is a bond of Open vSwitch; use a bond of the kernel"))
 
@@ -244,7 +252,11 @@ def as_text(report: Report) -> Iterator[str]:
     if report.kept:
         yield from ("", "Taken over as they are", "  " + ", ".join(f"{count} {kind}" for kind, count in sorted(report.kept.items())))
         yield "  northbound rows: " + ", ".join(f"{count} {fate}" for fate, count in report.rows.items())
-        yield from ["  those that are left go with the gateways of Kube-OVN, unless they are named below"] if report.rows["left"] else ()
+        yield from (
+            ["  rows that are left are deleted with Kube-OVN's gateways, unless a finding below says that they stay"]
+            if report.rows["left"]
+            else ()
+        )
     yield from _section("Different afterwards", report.differences)
     yield from ("", "Values for the chart", *(f"  {line}" for line in yaml.safe_dump(report.values).splitlines()))
     yield from _section("To fix first", report.blockers)

@@ -88,6 +88,7 @@ def start_command(
 
 
 def _begin(cluster: Cluster, chart: Chart, own_values: Json, backup: Path) -> Saved:
+    say("checking the cluster")
     report = checking.check(cluster, chart, own_values)
     if report.blockers:
         say("\n".join(checking.as_text(report)))

@@ -18,6 +18,7 @@ NODES_AT_ONCE = 20
 
 def replace_gateways(steps: Steps) -> None:
     cluster, replaced = steps.cluster, False
+    steps.await_switches()
     if held := egress.held(cluster):
         steps.say("egress gateways")
         for namespace in {pod.namespace for pod in held}:

@@ -2,9 +2,11 @@
 
 from __future__ import annotations
 
+import base64
 import json
 import time
 
+from ovnloom.cli.kubectl_ko.cluster import Pod, output
 from ovnloom.cli.migrate import egress, northbound, objects, state
 from ovnloom.cli.migrate.chart import MANAGED_BY, RELEASE, RELEASE_NAME
 from ovnloom.cli.migrate.gateways import replace_gateways
@@ -12,6 +14,7 @@ from ovnloom.cli.migrate.objects import AGENT, CENTRAL, CONTROLLER, CRD, SWITCH,
 from ovnloom.cli.migrate.start import HIDDEN, set_release_owner
 from ovnloom.cli.migrate.state import PARKED_APP, SWITCH_APP, Saved
 from ovnloom.cli.migrate.steps import Steps
+from ovnloom.cli.migrate.values import settings_of
 from ovnloom.core.kube.kinds import IPS
 from ovnloom.sdk.names import MACHINE_PODS, OWNER_UID
 
@@ -25,6 +28,17 @@ QUIET = 10  # seconds without a change of the northbound database, after which K
 NORTHD = ("ovs-appctl", "-t", "/run/ovn/ovn-northd.ctl")
 ACCEPT_ANY_NORTHD = ("ovs-vsctl", "set", "Open_vSwitch", ".", "external_ids:ovn-match-northd-version=false")  # or the node would freeze
 UNMARK_BRIDGE = ("ovs-vsctl", "remove", "Bridge", "br-int", "external_ids", "vendor")  # Kube-OVN's agent would take it for an underlay's
+# In our ovs-ovn (see certificate.sh), with the authority as its argument, and key and certificate on stdin.
+# ovn-controller has to restart, which keeps the flows: OpenSSL would hold on to our EC key beside an RSA one.
+USE_SHARED_CERTIFICATE = """set -e; umask 077
+mkdir -p /run/tls-of-all; cd /run/tls-of-all
+echo "$1" >new; mv new ca.pem; cat >new; mv new node.pem
+ln -sfn /run/tls-of-all /run/tls.new; mv -T /run/tls.new /run/tls
+remote=$(ovs-vsctl get Open_vSwitch . external_ids:ovn-remote)
+ovs-vsctl set Open_vSwitch . external_ids:ovn-remote="$(echo "$remote" | sed -E 's/:6649([,"])/:6642\\1/g')"
+[ ! -e /etc/openvswitch/node.pem ] || /kube-ovn/events.py end "$(cat /run/ovn/ovn-controller.pid)"
+rm -f /etc/openvswitch/node.pem /etc/openvswitch/ca.pem
+"""
 # In our ovs-ovn, when Kube-OVN's agent runs. Without their notes the bridges keep their NICs when this Pod ends.
 LEAVE_NODE = """
 rm -rf /run/openvswitch/uplinks /run/openvswitch/pod-ports /run/openvswitch/pod-networks
@@ -43,9 +57,9 @@ def roll_back(steps: Steps, saved: Saved) -> None:
     steps.say("controller")
     _restore_controller(steps)
     steps.say("databases")
-    for pod in filter(lambda pod: pod.ready, steps.others("", SWITCH_APP)):
-        cluster.exec(pod, *ACCEPT_ANY_NORTHD)
+    _prepare_switches(steps)
     steps.replace_databases()
+    _prepare_switches(steps)  # while our databases ran, a node may have renewed its certificate, or pinned their version again
     steps.replace("DaemonSet", SWITCH)
     steps.replace("DaemonSet", AGENT)
     replace_gateways(steps)  # while our agents run: they made the interfaces of these Pods
@@ -62,6 +76,24 @@ def roll_back(steps: Steps, saved: Saved) -> None:
     objects.apply(cluster, saved.installation)
     set_release_owner(cluster, saved, HIDDEN, "helm")
     objects.delete(cluster, [state.secret(cluster)])
+
+
+def _prepare_switches(steps: Steps) -> None:
+    """Lets our nodes work with Kube-OVN's databases."""
+    ours = [pod for pod in steps.others("", SWITCH_APP) if pod.ready]
+    if settings_of(steps.manifest("Deployment", CENTRAL)).get("ENABLE_SSL") == "true":
+        _share_certificate(steps, ours)
+    for pod in ours:
+        steps.cluster.exec(pod, *ACCEPT_ANY_NORTHD)
+
+
+def _share_certificate(steps: Steps, switches: list[Pod]) -> None:
+    """Kube-OVN's databases know neither the certificates of our nodes nor their port. Ours accept its shared one, too."""
+    [secret] = steps.cluster.objects(f"secret/{KEPT_SECRET}", "-n", steps.cluster.namespace)
+    authority, key, certificate = (base64.b64decode(secret["data"][name]) for name in ("cacert", "key", "cert"))
+    for pod in switches:
+        argv = steps.cluster.exec_argv(pod, "sh", "-c", USE_SHARED_CERTIFICATE, "sh", authority.decode(), stdin=True)
+        output(argv, stdin=key + b"\n" + certificate)
 
 
 def _ours(steps: Steps, *kinds: str) -> list[Json]:

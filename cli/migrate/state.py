@@ -100,4 +100,4 @@ class Progress:
         )
         yield f"controller  {self.controller}" + (": new Pods wait for their network" if self.controller == CHANGING else "")
         yield f"databases   {self.databases}"
-        yield f"gateways    {'of Kube-OVN: ' + ', '.join(self.gateways_left) if self.gateways_left else 'none of Kube-OVN'}"
+        yield f"gateways    {'of Kube-OVN: ' + ', '.join(self.gateways_left) if self.gateways_left else 'none left to replace'}"

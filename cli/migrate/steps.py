@@ -5,6 +5,7 @@ from __future__ import annotations
 import time
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
+from functools import partial
 
 from ovnloom.cli.kubectl_ko.cluster import Cluster, Pod
 from ovnloom.cli.kubectl_ko.errors import CommandError
@@ -63,6 +64,15 @@ class Steps:
         self.replace("Deployment", CENTRAL)
         self.await_rollout(CENTRAL)
         self.wait(self._leaders_stay, f"{CENTRAL} to elect its leaders")
+
+    def await_switches(self) -> None:
+        """A gateway's new Pod cannot start on a node that has lost the southbound database, although its ovs-ovn is Ready."""
+        for pod in state.pods(self.cluster, state.SWITCH_APP):
+            if pod.ready and not is_kube_ovn(pod.object):
+                self.wait(partial(self._is_connected, pod), f"ovn-controller on {pod.node} to connect to the southbound database")
+
+    def _is_connected(self, pod: Pod) -> bool:
+        return self.cluster.exec(pod, "sh", "-c", "ovn-appctl -t ovn-controller connection-status || true").strip() == "connected"
 
     def _leaders_stay(self) -> bool:
         def terms() -> list[str]:

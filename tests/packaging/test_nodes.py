@@ -10,6 +10,7 @@ from pathlib import Path
 import pytest
 
 from ovnloom.cli import bfd_restarts, certificates, row_owners
+from ovnloom.cli.migrate.rollback import USE_SHARED_CERTIFICATE
 from ovnloom.cli.signer import hostname
 from ovnloom.sdk import pki
 from tests.packaging.box import PATH, Box, wait_for
@@ -190,6 +191,10 @@ def test_a_node_of_an_older_version_goes_on_with_the_former_certificate(switch: 
     switch.shell("touch /tmp/granted")
     wait_for(lambda: remote(switch) == "ssl:127.0.0.1:6649")
     wait_for(lambda: switch.shell(STATUS) == status)  # the same process, and connected
+    back_to_kube_ovn = 'cat /tmp/tls/key /tmp/tls/cert | sh -c "$0" sh "$(cat /tmp/tls/cacert)"'
+    switch.run("sh", "-c", back_to_kube_ovn, USE_SHARED_CERTIFICATE)
+    assert remote(switch) == "ssl:127.0.0.1:6642" and not switch.succeeds("test", "-e", "/etc/openvswitch/node.pem")
+    wait_for(lambda: (said := switch.shell(STATUS, check=False)).startswith("connected") and said != status)
 
 
 @pytest.mark.node

@@ -1,7 +1,8 @@
 """Installs the real Kube-OVN on a bare cluster, by its own chart.
 
 ``$OVNLOOM_KUBE_OVN_CHART`` is the folder ``charts/kube-ovn`` or ``charts/kube-ovn-v2``. ``$OVNLOOM_KUBE_OVN_IMAGES`` has the paths of OCI
-archives, separated by colons, with the two images that the chart names by default.
+archives, separated by colons, with the two images that the chart names by default. ``OVNLOOM_KUBE_OVN_TLS=true`` turns TLS on in the
+first chart, and ``$OVNLOOM_KUBE_OVN_STACK`` may be ``dual`` for it.
 """
 
 from __future__ import annotations
@@ -38,7 +39,8 @@ def values(cluster: Cluster) -> Json:
     pinger = {"PINGER_EXTERNAL_ADDRESS": plan.address(OUTSIDE), "PINGER_EXTERNAL_DOMAIN": CLUSTER_DNS}
     section = "dual_stack" if plan.dual else plan.options.stack
     no_disk = {part: {"limits": {"ephemeral-storage": "0"}} for part in PARTS}  # nodes in containers report none
-    return no_disk | {"DISABLE_MODULES_MANAGEMENT": True, "networking": {"IFACE": "br-phy", "NET_STACK": section}, section: pinger}
+    networking = {"IFACE": "br-phy", "NET_STACK": section, "ENABLE_SSL": os.environ.get("OVNLOOM_KUBE_OVN_TLS") == "true"}
+    return no_disk | {"DISABLE_MODULES_MANAGEMENT": True, "networking": networking, section: pinger}
 
 
 def values_v2(cluster: Cluster) -> Json:
@@ -61,6 +63,16 @@ def prepare_node(cluster: Cluster, node: str) -> None:
         run(["sh", "-c", 'exec "$@" <"$0"', archive, *cluster.on_argv(node, "ctr", "-n", "k8s.io", "images", "import", "-")])
 
 
+def give_tun(cluster: Cluster) -> None:
+    """The userspace datapath needs /dev/net/tun. Kube-OVN's switch runs as nobody, so it gets a device file with udev's usual mode."""
+    folder = "/var/lib/kubelet/tun"
+    for node in cluster.plan.nodes:
+        cluster.on(node, "sh", "-c", f"mkdir {folder} && mknod -m 666 {folder}/tun c 10 200")
+    switch = {"name": "openvswitch", "securityContext": {"privileged": True}, "volumeMounts": [{"name": "tun", "mountPath": "/dev/net"}]}
+    spec = {"containers": [switch], "volumes": [{"name": "tun", "hostPath": {"path": folder}}]}
+    cluster.kubectl("-n", SYSTEM, "patch", "daemonset/ovs-ovn", "-p", json.dumps({"spec": {"template": {"spec": spec}}}))
+
+
 def install_kube_ovn(cluster: Cluster) -> None:
     plan, chart = cluster.plan, Path(os.environ["OVNLOOM_KUBE_OVN_CHART"]).resolve()
     for node in plan.nodes:
@@ -68,8 +80,7 @@ def install_kube_ovn(cluster: Cluster) -> None:
     cluster.kubectl("label", "node", *plan.masters, "kube-ovn/role=master")
     (plan.folder / "kube-ovn.yaml").write_text(json.dumps((values_v2 if chart.name.endswith("-v2") else values)(cluster)))
     install.run_helm(plan, "install", RELEASE, str(chart), install.UNCHECKED, f"--values={plan.folder}/kube-ovn.yaml")
-    tun = [{"op": "replace", "path": "/spec/template/spec/containers/0/securityContext/privileged", "value": True}]  # for /dev/net/tun
-    cluster.kubectl("-n", SYSTEM, "patch", "daemonset/ovs-ovn", "--type=json", "-p", json.dumps(tun))
+    give_tun(cluster)
     cluster.kubectl("-n", SYSTEM, "rollout", "status", "daemonset/ovs-ovn", install.timeout(plan))
     for pod in cluster.all("pod", SYSTEM, "-lapp=ovs"):  # it has restored the empty tables of a switch that could not open that device
         for bridge in ("br-phy", f"br-{PROVIDER}"):

@@ -48,6 +48,7 @@ def test_upgrade(cluster: Cluster, revision: str) -> None:
     )
     paths = {"by a policy": Path(inside(cluster, client), server.addresses["4"])}
     paths["natOutgoing"] = Path(inside(cluster, client), management(OUTSIDE))
+    paths["from its own node"] = Path(partial(cluster.on_argv, server.node), server.addresses["4"])
     if revision != FIRST:
         gateway = {"gatewayType": "centralized", "gatewayNode": "node3", "natOutgoing": True}
         cluster.create(namespace_spec("central"), subnet_spec("central", "10.17.0.0/24", namespace="central", **gateway))

@@ -34,7 +34,7 @@ from tests.upgrade.traffic import ECHO, ECHO_PORT, Path, Traffic, inside
 
 pytestmark = pytest.mark.node
 
-OPTIONS = Options(stack="ipv4", masters=3, proxy="iptables")
+OPTIONS = Options(stack=os.environ.get("OVNLOOM_KUBE_OVN_STACK", "ipv4"), masters=3, proxy="iptables")
 OWN_VALUES = {"global": {"images": {"kubeovn": {"tag": "dev"}}}, "networking": {"DATAPATH_TYPE": "netdev", "IFACE": "eth1"}}
 OVN_FIP, OVN_SNAT, NAT_FIP, NAT_SNAT = in_vlan(10, 150), in_vlan(10, 151), management(200), management(201)
 WIRE = "ovn-vpc-external-network"
@@ -147,6 +147,8 @@ def traffic_of(cluster: Cluster) -> Traffic:
         "SNAT of the NAT gateway": Path(within["nat-snat"], management(OUTSIDE)),
         "egress gateway": Path(within["egress"], management(OUTSIDE)),
     }
+    if cluster.plan.dual:
+        paths["Pod to Pod, IPv6"] = Path(within["client"], pod["server"].addresses["6"])
     return Traffic(cluster, paths, {"forbidden by a policy": (pod["stranger"], pod["server"])})
 
 
