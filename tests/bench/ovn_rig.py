@@ -22,8 +22,9 @@ ENGINES = ("northd", "ovn-controller")
 
 
 def constants(script: Path, column: str) -> list[str]:
-    """The entries of *column* to which a script of the image gives a constant value."""
-    return re.findall(rf"{column}[\w-]+=\w+(?=[\s;])", script.read_text())
+    """The entries of *column* to which a script of the image gives a constant, or a variable with a default."""
+    found = re.findall(rf'({column}[\w-]+=)(?:"\${{\w+:-)?(\w+)(?=[\s;}}])', script.read_text())
+    return ["".join(entry) for entry in found]
 
 
 class OvnRig(Rig):
@@ -47,15 +48,14 @@ class OvnRig(Rig):
 
     def start_northd(self, scripts: Path) -> None:
         options = " ".join(constants(scripts / "start-db.sh", "options:"))
-        patient = "options:ignore_chassis_features=true options:northd_probe_interval=0"  # the other chassis announce no features
-        self.tool(f"ovn-nbctl --no-leader-only --db=unix:{self.home}/nb.sock set NB_Global . {options} {patient}")
+        options += " options:ignore_chassis_features=true"  # the other chassis announce no features
+        self.tool(f"ovn-nbctl --no-leader-only --db=unix:{self.home}/nb.sock set NB_Global . {options}")
         self.daemon("northd", f"ovn-northd {self.tls_options()} --ovnnb-db={self.remote('nb')} --ovnsb-db={self.remote('sb')}")
 
     def start_node(self, scripts: Path, ports: Iterable[str]) -> None:
         self.tool(f"ovsdb-tool create {self.home}/conf.db /usr/share/openvswitch/vswitch.ovsschema")
         self.daemon("conf", f"ovsdb-server --remote=punix:{self.home}/db.sock {self.home}/conf.db")
-        own = {"system-id": CHASSIS, "hostname": "node1", "ovn-remote": self.serve_nodes(), "ovn-remote-probe-interval": "0"}
-        own |= {"ovn-encap-type": "geneve", "ovn-encap-ip": TUNNEL}
+        own = {"system-id": CHASSIS, "hostname": "node1", "ovn-remote": self.serve_nodes(), "ovn-encap-ip": TUNNEL}
         ids = [*(f"external_ids:{key}={value}" for key, value in own.items()), *constants(scripts / "start-ovs.sh", "external_ids:ovn-")]
         commands = ["init", f"set Open_vSwitch . {' '.join(ids)}", "add-br br-int", "set Bridge br-int fail_mode=secure"]
         commands += (f"add-port br-int {port} -- set Interface {port} type=dummy external_ids:iface-id={port}" for port in ports)
