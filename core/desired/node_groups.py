@@ -11,13 +11,12 @@ from collections.abc import Container, Iterable, Iterator
 from typing import TYPE_CHECKING
 
 from ovnloom.core.desired.values import Contribution, MapEntries, Row, Tombstone
-from ovnloom.core.kube.names import IN_USE
 from ovnloom.core.ovn.keys import RowKey
 
 if TYPE_CHECKING:
     from ovnloom.core.ovn.replica import Replica
 
-TABLE, PREFIX = "Port_Group", "node."
+TABLE, PREFIX, IN_USE = "Port_Group", "node.", "ovnloom-in-use"
 IN_MATCH = re.compile(r"@(node\.[\w.]+)|\$(node\.[\w.]+)_ip[46](?![\w.])")  # OVN derives NAME_ip4 and NAME_ip6 from a port group
 
 

@@ -38,7 +38,6 @@ EXCLUDE_IPS = ANNOTATION + "exclude_ips"
 IP_POOL = ANNOTATION + "ip_pool"
 IP_FAMILY = ANNOTATION + "ip_family"
 CHASSIS = ANNOTATION + "chassis"
-IN_USE = "ovnloom-in-use"  # in ``external_ids`` of a row that its owner returns only while others need it
 APPLIED_SPEC = "ovnloom.io/applied-rule"  # the last valid ``spec`` of a rule or gateway
 CONFIGURED_BY = "ovnloom.io/configured-by"  # on Pods: the plugin that writes their PodConfig; they do not start without it
 PORT_NAME = ANNOTATION + "port_name"

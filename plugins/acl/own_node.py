@@ -13,7 +13,7 @@ from ovnloom.plugins.acl.matches import DIRECTIONS
 from ovnloom.plugins.acl.rows import FROM_NODE_PRIORITY, INGRESS, TIER, acl
 from ovnloom.plugins.acl.switch_rows import switch_acl
 from ovnloom.sdk import NODES, Contribution, MapEntries, Node, Row, RowKey, Subnet, View
-from ovnloom.sdk.names import CHASSIS, IN_USE, localnet_port
+from ovnloom.sdk.names import CHASSIS, localnet_port
 
 
 def subnet_acls(subnet: Subnet, view: View) -> Iterator[Row]:
@@ -34,7 +34,6 @@ def node_rows(node: Node, view: View) -> Iterator[Contribution]:
         yield from _group_acls(node, view.node_group(node.metadata.name))
         return
     variables = RowKey("Chassis_Template_Var", chassis)
-    yield MapEntries(variables, "external_ids", {IN_USE: "true"})
     for version in (4, 6):
         if addresses := ",".join(address for address in node.internal_ips if (":" in address) == (version == 6)):
             yield MapEntries(variables, "variables", {_variable(version): addresses})

@@ -267,10 +267,6 @@ def _of_service(piece: EndpointSlice) -> Iterable[str]:
     return [f"{piece.metadata.namespace}/{labels[OF_SERVICE]}"] if OF_SERVICE in labels else []
 
 
-def _hinted(piece: EndpointSlice) -> Iterable[str]:
-    return ["true"] if any(endpoint.hints for endpoint in piece.endpoints or ()) else []
-
-
 def _own_addresses(service: Service) -> Iterable[str]:
     return map(str, service.cluster_addresses) if service.is_balanced else ()
 
@@ -301,7 +297,6 @@ SERVICES: Kind[Service] = Kind(
         "own address": _own_addresses,
         "external port": _external_ports,
         "local node ports": _local_node_ports,
-        "node local": lambda service: ["true"] if service.is_balanced and service.is_node_local else [],
         "with ingress": lambda service: ["true"] if service.status.load_balancer.ingress and service.is_balanced else [],
     },
 )
@@ -329,7 +324,7 @@ SWITCH_LB_RULES: Kind[SwitchLbRule] = Kind(
     optional=True,
 )
 ENDPOINT_SLICES: Kind[EndpointSlice] = Kind(
-    "discovery.k8s.io", "v1", "endpointslices", "EndpointSlice", EndpointSlice, indexes={"service": _of_service, "hinted": _hinted}
+    "discovery.k8s.io", "v1", "endpointslices", "EndpointSlice", EndpointSlice, indexes={"service": _of_service}
 )
 
 

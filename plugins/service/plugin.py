@@ -93,13 +93,8 @@ class ServicePlugin(Plugin):
                 vpcs = {subnet.spec.vpc or self.cluster.router for subnet in view.list(SUBNETS) if self._has_load_balancers(subnet, view)}
                 groups = {balancer_group(vpc, view, routed=routed) for vpc in vpcs for routed in (False, True)}
                 yield from (Row(group.table, {"name": group.key}) for group in sorted(groups))
-                by_nodes = bool(view.select(SERVICES, "local node ports", "true"))
-                node_local = bool(view.select(SERVICES, "node local", "true"))
-                if by_nodes or node_local or view.select(ENDPOINT_SLICES, "hinted", "true"):  # else nobody has variables
-                    for client in clients(view):
-                        yield rows.chassis_row(client.chassis)
-                        if by_nodes:
-                            yield rows.own_addresses(client)
+                if view.select(SERVICES, "local node ports", "true"):
+                    yield from map(rows.own_addresses, clients(view))
             case Subnet():
                 yield from self._subnet(obj, view)
             case SwitchLbRule():

@@ -40,7 +40,7 @@ from ovnloom.sdk import (
     reserve_priority,
 )
 from ovnloom.sdk.forwarded import balancer_group
-from ovnloom.sdk.names import HAIRPIN_IPS, IN_USE, LOGICAL_ROUTER, LOGICAL_SWITCH
+from ovnloom.sdk.names import HAIRPIN_IPS, LOGICAL_ROUTER, LOGICAL_SWITCH
 from ovnloom.sdk.net import Address
 
 # Kube-OVN's: asked every 5 s, an answer within 20 s, three in a row decide.
@@ -51,11 +51,6 @@ HEALTH_REPLIES = reserve_priority("ACL", 31700, "replies to health checks, after
 def chassis(name: str) -> RowKey:
     """Where the variables of a node are."""
     return RowKey("Chassis_Template_Var", name)
-
-
-def chassis_row(name: str) -> MapEntries:
-    """Asks the plugin subnet for it."""
-    return MapEntries(chassis(name), "external_ids", {IN_USE: "true"})
 
 
 def own_addresses(client: Client) -> MapEntries:

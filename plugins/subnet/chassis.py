@@ -5,14 +5,13 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 
 from ovnloom.sdk import NODES, SUBNETS, Node, Row, RowKey, View
-from ovnloom.sdk.names import CHASSIS, IN_USE, REMOTE_TUNNELS
+from ovnloom.sdk.names import CHASSIS, REMOTE_TUNNELS
 
 
-def template_variables(node: Node, view: View) -> Iterator[Row]:
-    """Several plugins add variables to this row. Each change of it makes ovn-northd recompute, so it exists only while one needs it."""
-    key = RowKey("Chassis_Template_Var", node.metadata.annotations.get(CHASSIS, ""))
-    if key.key and IN_USE in view.map_entries(key, "external_ids"):
-        yield Row(key.table, {"chassis": key.key})
+def template_variables(node: Node) -> Iterator[Row]:
+    """Plugins add their variables to this row. It stays without any: ovn-controller 25.03 aborts if it is deleted and comes back."""
+    if chassis := node.metadata.annotations.get(CHASSIS):
+        yield Row("Chassis_Template_Var", {"chassis": chassis})
 
 
 def requested_chassis(nodes: Sequence[str], join_subnet: str, view: View) -> Sequence[str]:

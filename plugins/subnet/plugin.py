@@ -195,7 +195,7 @@ class SubnetPlugin(Plugin):
                 if obj.metadata.name == self.cluster.namespace:  # where the API server looks, see external-ips.yaml of the chart
                     yield Annotations(key_of(NAMESPACES, obj), {TENANTS: tenants.answer(self.cluster, view)})
             case Node():
-                yield from template_variables(obj, view)
+                yield from template_variables(obj)
             case Pod():
                 yield from self._pod(obj, view)
             case Ip() if kept.is_kept(obj, view) and (lease := view.lease(obj.metadata.name)):

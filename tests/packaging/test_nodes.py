@@ -192,7 +192,7 @@ def test_a_node_of_an_older_version_goes_on_with_the_former_certificate(switch: 
     wait_for(lambda: remote(switch) == "ssl:127.0.0.1:6649")
     wait_for(lambda: switch.shell(STATUS) == status)  # the same process, and connected
     back_to_kube_ovn = 'cat /tmp/tls/key /tmp/tls/cert | sh -c "$0" sh "$(cat /tmp/tls/cacert)"'
-    switch.run("sh", "-c", back_to_kube_ovn, USE_SHARED_CERTIFICATE)
+    switch.run("sh", "-c", back_to_kube_ovn, USE_SHARED_CERTIFICATE.replace("/kube-ovn/", "/mnt/"))
     assert remote(switch) == "ssl:127.0.0.1:6642" and not switch.succeeds("test", "-e", "/etc/openvswitch/node.pem")
     wait_for(lambda: (said := switch.shell(STATUS, check=False)).startswith("connected") and said != status)
 

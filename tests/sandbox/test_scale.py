@@ -42,7 +42,7 @@ def test_a_part_can_be_run_alone() -> None:
     assert [name for name, _ in runs(Choice())] == [
         *(f"pods-{n}" for n in (1, 20, 200)),
         *(f"matrix-{n}" for n in (20, 50, 100)),
-        *("policies", "soak", "profile"),
+        *("policies", "soak", "large", "profile"),
     ]
     assert dict(runs(Choice(parts=("pods",), sizes=(1000,), subnets=(20,)))) == {"pods-20": ["pods", "--sizes", "1000", "--subnets", "20"]}
 

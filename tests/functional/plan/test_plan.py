@@ -200,7 +200,7 @@ def test_another_configuration(rig: Rig) -> None:
     other.write_text(rig.config.read_text().replace("- acl\n", ""))
     plan = rig.plan("--config", str(other))
     assert not plan["pending"]["rows"] and plan["rows"]
-    assert {reason["plugin"] for change in plan["rows"] for reason in change["reasons"]} == {"acl", "sets"}
+    assert {reason["plugin"] for change in plan["rows"] for reason in change["reasons"]} == {"acl", "sets", "node"}  # its unused port group
     assert {change["action"] for change in plan["rows"] if change["table"] == "ACL"} == {"delete"}
     rig.stop()
     rig.config.write_text(other.read_text())

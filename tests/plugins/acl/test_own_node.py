@@ -34,7 +34,7 @@ def test_a_node_reaches_only_its_own_pods_whatever_its_chassis(world: FakeCluste
 
 
 def test_a_node_adds_variables_and_no_acl(world: FakeCluster) -> None:
-    assert not world.rows("Chassis_Template_Var")
+    assert not world.rows("Chassis_Template_Var")["chassis-n1"]["variables"]
     world.apply(ISOLATION)
     before = set(world.rows("ACL"))
     world.apply(node("n2", "192.168.0.3", "2001:db8::3", "192.168.1.3"))

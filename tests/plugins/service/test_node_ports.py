@@ -40,7 +40,7 @@ def nodes(world: FakeCluster) -> FakeCluster:
 
 
 def own_addresses(world: FakeCluster) -> dict[str, dict[str, str]]:
-    return {name[-2:]: dict(row["variables"]) for name, row in world.rows("Chassis_Template_Var").items()}
+    return {name[-2:]: dict(row["variables"]) for name, row in world.rows("Chassis_Template_Var").items() if row["variables"]}
 
 
 def test_pods_reach_all_endpoints_by_their_own_node(nodes: FakeCluster) -> None:

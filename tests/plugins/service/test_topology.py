@@ -166,7 +166,7 @@ def test_a_service_writes_its_own_variables_only(zones: FakeCluster) -> None:
     written = zones.database.transactions
     assert zones.restarted().database.transactions == written
     zones.delete(ENDPOINT_SLICES, "api-1", "default")
-    assert not zones.rows("Chassis_Template_Var")
+    assert not variables(zones)
 
 
 class Counted(ServicePlugin):
@@ -210,4 +210,4 @@ def test_internal_traffic_policy_local_gives_each_node_its_own_endpoints(zones: 
     assert vips(zones) == {"192.0.2.7:80": f"{A}:8080"}, "the policy is about the ClusterIP"
     assert f"{VIP}/tcp from node n4 goes to nobody, because of spec.internalTrafficPolicy: Local" in said(zones)
     zones.apply(service(internalTrafficPolicy="Cluster", externalIPs=[]), piece(endpoint(A, node="n2")))
-    assert met(zones) == {"*": A} and not zones.rows("Chassis_Template_Var")
+    assert met(zones) == {"*": A} and not variables(zones)
