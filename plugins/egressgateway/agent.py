@@ -132,7 +132,8 @@ def _answer_bfd(family: Family, *, check_external_link: bool) -> Iterator[str]:
     """
     ip, gateway = family.ip, family.outside.gateway
     request = f'iifname "{INTERNAL}" {ip} saddr {MONITOR_BLOCKS[family.version]} udp dport {BFD_PORT}'
-    check = f'ip6 daddr set {gateway} fib daddr oifname "{EXTERNAL}" ' if check_external_link and family.version == 6 else ""
+    reachable = f'fib daddr oifname "{EXTERNAL}" fib daddr type unicast'  # in Linux 6.18 only the second notices a lost carrier
+    check = f"ip6 daddr set {gateway} {reachable} " if check_external_link and family.version == 6 else ""
     source = gateway if check_external_link and family.version == 4 else family.inside.address
     yield f"{request} notrack {check}{reflect_bfd(source)} accept"
     yield f"{request} drop"
