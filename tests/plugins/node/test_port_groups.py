@@ -51,6 +51,8 @@ def test_a_plugin_puts_an_acl_into_the_group() -> None:
     world = FakeCluster(*PLUGINS, NoTelnet)
     world.apply(node("n1", "192.0.2.1"), pod("a"))
     assert groups(world) == {"node.n1": {"a.default"}} and len(world.rows("Port_Group")["node.n1"]["acls"]) == 1
+    world.apply(node("n2", "192.0.2.2"))  # nothing else renders this one a second time
+    assert "node.n2" in groups(world) and not world.restarted().units
 
 
 @pytest.mark.parametrize(
