@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection, Container, Iterable, Mapping
+from collections.abc import Collection, Container, Iterable, Iterator, Mapping
 from difflib import get_close_matches
 from typing import Any
 
@@ -88,7 +88,18 @@ def check_and_pack(contributions: Iterable[Any], kinds: Container[str]) -> Packe
             check_and_pack((*contribution.rows, *contribution.elements), kinds)
         else:
             raise TypeError(f"{contribution!r} is none of {_NAMES}")
-    return pack((*contributions, *node_groups.uses(contributions)))  # raises TypeError for nested values of a wrong type
+    return pack((*_split_shared(contributions), *node_groups.uses(contributions)))  # raises TypeError for nested values of a wrong type
+
+
+def _split_shared(contributions: Iterable[Contribution]) -> Iterator[Contribution]:
+    """Takes the maps out of shared rows, so that the rest is the same for all plugins."""
+    for row in contributions:
+        if type(row) is Row and TABLES[row.table].shared:
+            maps = {column: value for column, value in row.columns.items() if isinstance(value, Mapping)}
+            yield Row(row.table, {column: value for column, value in row.columns.items() if column not in maps}, row.parent)
+            yield from (MapEntries(row.key, column, entries) for column, entries in maps.items())
+        else:
+            yield row
 
 
 def _row(row: Row) -> None:

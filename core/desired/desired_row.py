@@ -15,6 +15,7 @@ from ovnloom.core.desired.pairs import Pairs
 from ovnloom.core.desired.values import Row
 from ovnloom.core.kube.resource import Key
 from ovnloom.core.ovn.keys import Atom
+from ovnloom.core.ovn.schema import TABLES
 
 IN_SET = "\0"  # the value of an element of a set, which has none; OVSDB has no such text
 
@@ -80,12 +81,16 @@ class DesiredRow:
 
     def disputed(self, contributor: Contributor, other: Contributor) -> bool:
         """Whether both contribute the row differently. A plugin may contribute one row because of two objects: the two pods of a
-        virtual machine that migrates. Two plugins may share only a row that lives in another, such as an ACL or a router policy.
+        virtual machine that migrates. Two plugins may share only a row that lives in another, such as an ACL or a router policy,
+        or one of a shared table.
         """
         wanted, others = pairs.get(self._definitions, contributor), pairs.get(self._definitions, other)
         if wanted is None or others is None:
             return False
-        return wanted != others or (contributor.plugin != other.plugin and cast("Row", self._unpacker.unpack(wanted)[0]).parent is None)
+        if wanted != others or contributor.plugin == other.plugin:
+            return wanted != others
+        row = cast("Row", self._unpacker.unpack(wanted)[0])
+        return row.parent is None and not TABLES[row.table].shared
 
     # elements of its columns
 

@@ -34,7 +34,7 @@ class Row(msgspec.Struct, frozen=True):
 
     If two plugins return the same row, the first one keeps it, and the other one's object gets an Event ``RowConflict`` and is not
     ``Ready``. Objects of one plugin may share a row if they want the same of it: it goes with the last of them. So may two
-    plugins, if the row has a *parent*.
+    plugins, if the row has a *parent*. Their rows of ``Chassis_Template_Var`` are merged.
     """
 
     table: str

@@ -44,6 +44,8 @@ class Table:
     *foreign_entries*: by map column, keys that a program of OVN writes. They stay, unless the row's owner gives them a value.
 
     *unmarked*: Kube-OVN does not say which rows are its own. One that nobody has marked is taken over if it is desired.
+
+    *shared*: several plugins may return the same row, and the entries of their maps are merged.
     """
 
     key: tuple[str, ...]
@@ -55,6 +57,7 @@ class Table:
     assumed: Mapping[str, str] = field(default_factory=dict)
     unmarked: bool = False
     foreign_entries: Mapping[str, tuple[str, ...]] = field(default_factory=dict)
+    shared: bool = False
     column: str = field(init=False, compare=False)  # the one that is the whole key; empty: it is more than that
 
     def __post_init__(self) -> None:
@@ -124,7 +127,7 @@ TABLES: dict[str, Table] = {
     "Load_Balancer_Health_Check": Table(
         key=("vip",), parents=(ParentTable("Load_Balancer", "health_check"),), by_parent=True, unmarked=True
     ),
-    "Chassis_Template_Var": Table(key=("chassis",)),
+    "Chassis_Template_Var": Table(key=("chassis",), shared=True),
     "DHCP_Options": Table(key=("external_ids:ls", "external_ids:port", "cidr")),
     "Meter": _BY_NAME,
     "Meter_Band": Table(key=("action",), parents=(ParentTable("Meter", "bands"),), by_parent=True, unmarked=True),
