@@ -3,6 +3,9 @@
 Clocks of different machines are never compared. A standby takes the Lease when it has not changed for its duration, by the standby's
 own monotonic clock. The leader may write for a shorter time after it sent its last successful renewal. A standby watches the Lease, so
 it takes a released one at once.
+
+A leader that cannot do its work offers the Lease in an annotation, and releases it when a standby that can has requested it. If none can,
+the leader stays.
 """
 
 from __future__ import annotations
@@ -30,6 +33,7 @@ log = structlog.get_logger()
 
 ANSWERS_PER_LEASE = 8  # a Lease lasts at least as long as this many answers of the API server take
 LONGEST_LEASE = 15.0  # seconds: as long as that of Kubernetes' own components
+HANDOVER, OFFERED, REQUESTED = "ovnloom.io/handover", "offered", "requested"
 
 
 @dataclass(frozen=True, slots=True)
@@ -78,7 +82,7 @@ class Leader:
 
     *started* is called when this process becomes the leader. When it no longer is, *stopped* is awaited, which ends all work of a
     leader. Then it takes part again. If ``run`` is cancelled, it releases the Lease, so that a standby leads at once. *seen* is called
-    with the Lease whenever that changes.
+    with the Lease whenever that changes. *healthy* returns whether this process can do a leader's work.
     """
 
     def __init__(
@@ -92,10 +96,11 @@ class Leader:
         stopped: Callable[[], Awaitable[None]],
         seen: Callable[[Lease | None], None] = lambda lease: None,
         times: ElectionTimes | None = None,
+        healthy: Callable[[], bool] = lambda: True,
     ) -> None:
         self._client, self._namespace, self._name, self.identity = client, namespace, name, identity
         self._started, self._stopped, self._times = started, stopped, times or ElectionTimes()
-        self._on_seen = seen
+        self._on_seen, self._healthy = seen, healthy
         self._kind = dataclasses.replace(LEASES, field_selector=f"metadata.name={name}")
         self._cache: Cache[Lease] = Cache(self._kind, self._seen)
         self._reflector = Reflector(client, self._cache, namespace=namespace, page=1)
@@ -119,6 +124,10 @@ class Leader:
     def lease(self) -> Lease | None:
         return self._cache.get(self._namespace, self._name)
 
+    @property
+    def _handover(self) -> str | None:
+        return self.lease.metadata.annotations.get(HANDOVER) if self.lease else None
+
     def _transitions(self) -> int:
         """``leaseTransitions`` of the Lease. If it was deleted, nobody else has held it."""
         lease = self._cache.get(self._namespace, self._name)
@@ -132,6 +141,9 @@ class Leader:
             while True:
                 await self._acquire()
                 await self._lead()
+                if self._handover == REQUESTED:
+                    await self._release()
+                    await asyncio.sleep(self._times.lease_duration)  # the standby goes first
         finally:
             watching.cancel()
             await asyncio.gather(watching, return_exceptions=True)
@@ -159,8 +171,14 @@ class Leader:
         return self._changed_at + (lease.spec.lease_duration_seconds or self._times.lease_duration) - time.monotonic()
 
     async def _acquire(self) -> None:
+        since = time.monotonic()
         while True:
             self._changed.clear()
+            if self._handover != OFFERED or not self._healthy():
+                since = time.monotonic()
+            elif time.monotonic() - since >= self._times.lease_duration:  # after a common outage, the leader may recover a little later
+                with contextlib.suppress(ApiError):
+                    await self._send(self.lease, {}, self._times.renew_deadline / 2, REQUESTED)
             wait = self._free_in()
             if wait <= 0:
                 if await self._try_acquire_or_renew():
@@ -187,6 +205,8 @@ class Leader:
                 return f"{self.holder} took it"
             if self._transitions() != self._term:
                 return "somebody else held it meanwhile"
+            if self._handover == REQUESTED and not self._healthy():
+                return "it is not ready, and a standby is"
             until, times = self.deadline, self._times.for_slow_server(self._answer_time)
             if self.may_write():
                 await self._try_acquire_or_renew()
@@ -208,7 +228,7 @@ class Leader:
         # The server may accept a shorter Lease and its answer be lost: then others wait for no longer than that.
         self.deadline = min(self.deadline, asked + times.renew_deadline)
         try:
-            await self._send(lease, spec, times.renew_deadline / 2)
+            await self._send(lease, spec, times.renew_deadline / 2, None if self._healthy() else OFFERED)
         except ApiError as error:
             self._log.info("lease.not_granted", reason=str(error))
             await self._refresh_after_conflict(error)
@@ -219,13 +239,15 @@ class Leader:
         self._changed.clear()  # the change was ours
         return True
 
-    async def _send(self, lease: Lease | None, spec: dict[str, Any], within: float) -> None:
+    async def _send(self, lease: Lease | None, spec: dict[str, Any], within: float, handover: str | None = None) -> None:
         if lease is None:
             method, path, kind = "POST", self._kind.path(self._namespace), "application/json"
             body: dict[str, Any] = {"apiVersion": self._kind.api_version, "kind": "Lease", "metadata": {"name": self._name}, "spec": spec}
         else:
             method, path, kind = "PATCH", self._kind.path(self._namespace, self._name), MERGE_PATCH
             body = {"metadata": {"resourceVersion": lease.metadata.resource_version}, "spec": spec}
+        if handover != self._handover:
+            body["metadata"]["annotations"] = {HANDOVER: handover}
         self._unanswered = True
         answer = await self._client.request(method, path, body=msgspec.json.encode(body), content_type=kind, within=within)
         self._cache.upsert(decode(self._kind, answer))

@@ -47,6 +47,7 @@ class LeaderThread:
         times: ElectionTimes | None = None,
         timeout: int = HUNG,
         hung: Callable[[], None] = _end_process,
+        healthy: Callable[[], bool] = lambda: True,
     ) -> None:
         self._client = client.another()
         self._leader = Leader(
@@ -58,6 +59,7 @@ class LeaderThread:
             stopped=self._leadership_ended,
             seen=self._lease_seen,
             times=times,
+            healthy=healthy,
         )
         self._started, self._stopped, self._seen = started, stopped, seen
         self._timeout, self._hung = timeout, hung

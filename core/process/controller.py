@@ -96,6 +96,7 @@ class Controller:
             started=self._lead,
             stopped=self._stop_leading,
             seen=self._leader_lease_changed,
+            healthy=lambda: not self.unready(),
         )
         self.writer = Writer(self.client, self.caches, self.leader.may_write)
         self.events = Events(self.writer, CONTROLLER)

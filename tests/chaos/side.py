@@ -68,6 +68,11 @@ class Side:
             self.process.kill()
             self.process.wait()
 
+    async def reach_database(self, reachable: bool) -> None:
+        hidden = self._socket.with_suffix(".hidden")
+        hidden.rename(self._socket) if reachable else self._socket.rename(hidden)
+        self.relay.break_all()
+
     @property
     def leading(self) -> bool:
         """Whether the process that runs now has got the Lease."""

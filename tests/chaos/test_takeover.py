@@ -61,6 +61,17 @@ def test_a_killed_leader_is_followed(cluster: Cluster, watch: Watch, side: Sides
     assert lists(second, began) == [], "a warm follower has nothing to ask"
 
 
+def test_a_leader_without_the_database_hands_over(cluster: Cluster, watch: Watch, side: Sides, loop: Loop) -> None:
+    first, second = two(cluster, watch, side)
+    loop.call(second.reach_database(False))
+    loop.call(first.reach_database(False))
+    time.sleep(7)
+    assert not first.said("a standby is"), "the standby could do no better"
+    loop.call(second.reach_database(True))
+    next_pod(cluster, watch, "late", time.monotonic(), second)
+    assert served(second, "late") and first.alive
+
+
 def test_a_rolling_update_hands_over(cluster: Cluster, watch: Watch, side: Sides) -> None:
     first, second = two(cluster, watch, side)
     began = time.monotonic()

@@ -94,12 +94,10 @@ def churn(cluster: Cluster, nodes: Sequence[str]) -> Iterator[None]:
 def await_clients(cluster: Cluster, database: str, faulty: str) -> None:
     """Prints the seconds from now until another member leads, and until each kind of client works again."""
     began, others = time.monotonic(), [pod for node, pod in members(cluster).items() if node != faulty]
-    servers = ",".join(f"ssl:{pod['status']['podIP']}:6641" for pod in others)
-    keys = "-p", "/var/run/tls/key", "-c", "/var/run/tls/cert", "-C", "/var/run/tls/cacert"
     name = f"vpc-{uuid4().hex[:6]}"
 
     def sync(wait: str) -> bool:
-        return not run(cluster.exec_argv(others[0], ["ovn-nbctl", *keys, f"--db={servers}", "-t2", f"--wait={wait}", "sync"]))
+        return not run(cluster.exec_argv(others[0], ["ovn-nbctl", "--no-leader-only", "-t2", f"--wait={wait}", "sync"]))
 
     def seconds_until(condition: Callable[[], bool], what: str) -> float:
         cluster.eventually(condition, what)
@@ -173,6 +171,17 @@ def test_the_active_northd_is_cut_off(cluster: Cluster) -> None:
     try:
         cluster.on(node, "sh", "-c", CUT)
         await_clients(cluster, "sb", node)
+    finally:
+        cluster.on(node, "nft", "delete table inet cut")
+    check_healed(cluster)
+
+
+def test_the_leading_controller_is_cut_off(cluster: Cluster) -> None:
+    """It still reaches the API server, so it could keep its Lease."""
+    node = cluster.pod(SYSTEM, cluster.get("lease", "kube-ovn-controller", SYSTEM)["spec"]["holderIdentity"]).node
+    try:
+        cluster.on(node, "sh", "-c", CUT)
+        print(f"seconds until new Pods were ready: {new_pods(cluster, cluster.plan.nodes)}")
     finally:
         cluster.on(node, "nft", "delete table inet cut")
     check_healed(cluster)
