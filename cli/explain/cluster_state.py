@@ -158,6 +158,7 @@ class ClusterState:
     sb: str
     nb_cfg: int | str  # nb_cfg of the northbound database: the generation that was asked for
     southbound: Southbound | str
+    asked_at: int = 0  # of the last generation, in milliseconds since the epoch
 
     def our_pods(self, app: str, node: str = "") -> list[LiveObject]:
         """Our pods with that label, on *node* if it is given."""

@@ -19,7 +19,7 @@ from ovnloom.core.kube.leader import LEASES, Lease
 from ovnloom.core.kube.names import CONTROLLER
 from ovnloom.core.kube.resource import Key, Kind
 from ovnloom.core.ovn.remote import Tls
-from ovnloom.sdk.internal.ovn.southbound import Southbound, northbound_generation, southbound
+from ovnloom.sdk.internal.ovn.southbound import Southbound, generation_asked_at, northbound_generation, southbound
 
 
 class _List(msgspec.Struct):
@@ -61,7 +61,14 @@ class Sources:
             sb=self.sb,
             nb_cfg=nb_cfg,
             southbound=await self._southbound(ports),
+            asked_at=0 if isinstance(nb_cfg, str) else await self._asked_at(),
         )
+
+    async def _asked_at(self) -> int:
+        try:
+            return await generation_asked_at(self.nb, self.tls)
+        except ConnectionError:
+            return 0
 
     async def live_object(self, kind: Kind[Any], key: Key) -> LiveObject | None:
         """The object as it is now, ``None`` if there is none. Raises ``ConfigError`` if the API server refuses."""

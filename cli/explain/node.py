@@ -137,7 +137,8 @@ def _generation(name: str, cluster: ClusterState) -> Stage:
     chassis, sb = cluster.chassis_of(name), cluster.southbound
     if isinstance(sb, str) or chassis is None or not sb.nb_cfg:
         return Stage("flows", State.UNKNOWN, "nobody has asked for a generation (ovn-nbctl --wait=hv sync does)")
-    if chassis.nb_cfg < sb.nb_cfg and _age(chassis, cluster) > MAX_FLOW_DELAY:
+    in_flight = cluster.now.timestamp() - cluster.asked_at / 1000 <= MAX_FLOW_DELAY  # the monitor asks for one every minute
+    if chassis.nb_cfg < sb.nb_cfg - in_flight and _age(chassis, cluster) > MAX_FLOW_DELAY:
         return _blocked(
             "flows",
             f"ovn-controller on node {name} has installed generation {chassis.nb_cfg} of {sb.nb_cfg}, the last one "

@@ -129,3 +129,9 @@ async def northbound_generation(remote: str, tls: Tls | None) -> int:
     """The generation that was asked for last (``NB_Global.nb_cfg``). Raises ``ConnectionError``."""
     [result] = await transact(remote, "OVN_Northbound", [select("NB_Global", ["nb_cfg"])], tls)
     return next((int(row["nb_cfg"]) for row in rows(result)), 0)
+
+
+async def generation_asked_at(remote: str, tls: Tls | None) -> int:
+    """When ovn-northd passed the last generation on, in milliseconds since the epoch. Raises ``ConnectionError``."""
+    [result] = await transact(remote, "OVN_Northbound", [select("NB_Global", ["nb_cfg_timestamp"])], tls)
+    return next((int(row["nb_cfg_timestamp"]) for row in rows(result)), 0)

@@ -302,6 +302,14 @@ def test_what_blocks_nothing_is_said_as_well() -> None:
         assert words in findings
 
 
+@pytest.mark.parametrize(("generation", "asked_ago", "hangs"), [(8, 1, False), (8, 30, True), (9, 1, True)])
+def test_a_node_gets_time_for_a_new_generation(generation: int, asked_ago: int, hangs: bool) -> None:
+    bindings = {"web.shop": Binding("web.shop", "c1", up=False)}
+    cluster = southbound(nb_cfg=generation, chassis=(replace(CHASSIS, at=CHASSIS.at - 60_000),), bindings=bindings)
+    stages = pod.stages(pod.Facts(ROUTED, FINDINGS, replace(cluster, asked_at=CHASSIS.at - 1000 * asked_ago)))
+    assert any("it hangs" in stage.message for stage in stages) == hangs
+
+
 def test_only_the_first_stage_blocks() -> None:
     stages = pod.stages(pod.Facts(FRESH, Findings(None, errors=("x",)), replace(CLUSTER, nb_cfg="refused", southbound="refused")))
     assert [stage.state for stage in stages] == [State.DONE, State.BLOCKED, *[State.WAITING] * 5]
