@@ -140,6 +140,8 @@ def _values(installation: Sequence[Json]) -> Iterator[tuple[str, Any]]:
         if memory := pod_spec(workloads[name])["containers"][0].get("resources", {}).get("limits", {}).get("memory"):
             yield f"{name}.limits.memory", memory
     yield from AS_BEFORE.items()
+    if settings_of(workloads[CONTROLLER]).get("--enable-lb") != "false":
+        yield "config.morePlugins.service.hairpinFromVip", True  # with another source, open connections of Pods to themselves would hang
     if named(installation, "DaemonSet", "kube-ovn-pinger"):
         yield "config.morePlugins.pinger", {}
 

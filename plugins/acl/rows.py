@@ -10,9 +10,11 @@ from ovnloom.plugins.acl import matches, node_services
 from ovnloom.plugins.acl.matches import DIRECTIONS, Direction
 from ovnloom.plugins.acl.model import NETWORK_POLICIES, NetworkPolicy, Rule, unreadable
 from ovnloom.sdk import Contribution, MapEntries, ParentColumn, Row, RowKey, Value, View, older_first, reserve_priority
-from ovnloom.sdk.names import HAIRPIN_IPS, group, truncate_with_hash
+from ovnloom.sdk.names import group, truncate_with_hash
 
 TIER = 2  # between the administrator's policies (1) and the baseline (3)
+# What a Pod sent to itself through a Service, when it arrives: after load balancing nobody asked whether it may leave.
+HAIRPINNED = "flags.loopback && ip"
 FROM_NODE_PRIORITY = reserve_priority("ACL", 3000, "traffic between a pod and its node")
 ALLOWED_PRIORITY = reserve_priority("ACL", 2001, "what a NetworkPolicy allows")
 ISOLATED_PRIORITY = reserve_priority("ACL", 2000, "what a NetworkPolicy keeps out")
@@ -94,11 +96,6 @@ def track_connections(group: str, tier: int, priority: int) -> Row:
     """Meets no packet. A switch without ``allow-related`` remembers no connection, and answers to what was allowed would be dropped."""
     direction = DIRECTIONS["ingress"]
     return acl(group, direction, tier, priority, f"{direction.side} == @{group} && ip4 && ip6", "allow-related", "")
-
-
-def from_itself() -> Iterator[str]:
-    """What a pod sent to itself through a Service, when it arrives: after load balancing nobody asked whether it may leave."""
-    return (f"{family}.src == {address}" for family, address in HAIRPIN_IPS.items())
 
 
 def _rule(direction: Direction, policy: NetworkPolicy, rule: Rule, view: View, vpc: str) -> Iterator[tuple[str, str]]:

@@ -12,7 +12,7 @@ from msgspec.structs import replace
 
 from ovnloom.plugins.acl.matches import DIRECTIONS, FAMILIES, Direction, others_within
 from ovnloom.plugins.acl.model import words
-from ovnloom.plugins.acl.rows import INGRESS, acl, digested, from_itself
+from ovnloom.plugins.acl.rows import HAIRPINNED, INGRESS, acl, digested
 from ovnloom.plugins.acl.switch_rows import keep_blocked
 from ovnloom.sdk import (
     PODS,
@@ -280,10 +280,8 @@ def deny_all() -> Iterator[Row]:
     for tier in (FIRST_TIER, FIRST_TIER + 1):
         for direction in DIRECTIONS.values():
             yield _acl(DENY_ALL_GROUP, direction, tier, DENIED_PRIORITY, f"{direction.side} == @{DENY_ALL_GROUP} && ip", "drop")
-    for match in from_itself():
-        yield _acl(
-            DENY_ALL_GROUP, INGRESS, FIRST_TIER, SAME_GROUP_PRIORITY, f"{INGRESS.side} == @{DENY_ALL_GROUP} && {match}", "allow-related"
-        )
+    to_itself = f"{INGRESS.side} == @{DENY_ALL_GROUP} && {HAIRPINNED}"
+    yield _acl(DENY_ALL_GROUP, INGRESS, FIRST_TIER, SAME_GROUP_PRIORITY, to_itself, "allow-related")
 
 
 def pod_rows(pod: Pod, view: View, default_vpc: str) -> Iterator[Contribution]:

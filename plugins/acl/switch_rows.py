@@ -7,7 +7,7 @@ from collections.abc import Iterator, Mapping
 from itertools import product
 
 from ovnloom.plugins.acl.matches import others_within
-from ovnloom.plugins.acl.rows import FROM_NODE_PRIORITY, NAME_BYTES, from_itself, logged
+from ovnloom.plugins.acl.rows import FROM_NODE_PRIORITY, HAIRPINNED, NAME_BYTES, logged
 from ovnloom.sdk import (
     ParentColumn,
     Row,
@@ -89,7 +89,7 @@ def switch_rows(subnet: Subnet, to_router: str, nodes: str, view: View) -> Itera
 
 def hairpin_acl(subnet: str) -> Row:
     """A Pod reaches itself through a Service, whatever a policy says."""
-    return switch_acl(subnet, "to-lport", FROM_NODE_PRIORITY, f"flags.loopback && ({' || '.join(from_itself())})", "allow")
+    return switch_acl(subnet, "to-lport", FROM_NODE_PRIORITY, HAIRPINNED, "allow")
 
 
 def _private(name: str, spec: SubnetSpec, blocks: tuple[net.Network, ...], to_router: str, nodes: str) -> Iterator[Row]:
@@ -98,8 +98,7 @@ def _private(name: str, spec: SubnetSpec, blocks: tuple[net.Network, ...], to_ro
     # The switch has one direction for what its pods get and for what leaves it: its pods may ask anybody, and are answered.
     for port in (to_router, localnet_port(name)) if spec.vlan else (to_router,):
         yield switch_acl(name, "to-lport", ADMITTED_PRIORITY, f'outport == "{port}" && ip', "allow-related")
-    for match in from_itself():
-        yield switch_acl(name, "to-lport", ADMITTED_PRIORITY, match, "allow-related")
+    yield switch_acl(name, "to-lport", ADMITTED_PRIORITY, HAIRPINNED, "allow-related")
     node_blocks = {block.version: block for block in net.networks(nodes)} if nodes else {}
     for block in blocks:
         family = f"ip{block.version}"

@@ -10,6 +10,7 @@ from ovnloom.plugins.service import balancing, model, outside, permitted, rows, 
 from ovnloom.plugins.service.facts import client_address_warnings, facts, unmet
 from ovnloom.plugins.service.fields import FIELDS
 from ovnloom.plugins.service.model import ENDPOINT_SLICES, RULE_VIP, SERVICES, SWITCH_LB_RULES, Service, SwitchLbRule
+from ovnloom.plugins.service.settings import ServiceConfig
 from ovnloom.plugins.service.topology import clients
 from ovnloom.plugins.service.validate import problems, too_large
 from ovnloom.plugins.service.vips import VIPS, Vip, attached, unanswered
@@ -54,7 +55,8 @@ OF_OTHER_PLUGIN = "Services are balanced by the CNI plugin that makes eth0 (clus
 class ServicePlugin(Plugin):
     name, requires, if_unsupported = "service", ("vpc", "subnet"), FIELDS
     supported_fields = ("Vip.spec.attachSubnets", "Subnet.spec.enableExternalLBAddress")
-    cluster_object = True
+    cluster_object, config_class = True, ServiceConfig
+    config: ServiceConfig
 
     @hookimpl
     def resource_kinds(self) -> Iterable[Kind[Object]]:
@@ -111,7 +113,7 @@ class ServicePlugin(Plugin):
                     view.warn(message, NOT_ALLOWED)
                 allowed = partial(permitted.external, view=view, cluster=self.cluster)
                 for balancer in balancing.service_balancers(obj, found, vpc, view, allowed, by_nodes=vpc == self.cluster.router):
-                    yield from rows.balancer_rows(balancer, vpc, view)
+                    yield from rows.balancer_rows(balancer, vpc, view, hairpin_from_vip=self.config.hairpin_from_vip)
                 if lease := balancing.external_lease(obj, view):
                     yield from outside.contributions(obj, lease, found, vpc, view, self.cluster.node_switch)
                 else:
@@ -196,7 +198,7 @@ class ServicePlugin(Plugin):
         yield from (ip_object(lease, pod=rule.service[1], namespace=rule.service[0], node="", pod_type="Vip") for lease in leases.values())
         yield from map(rows.health_check_replies, leases)
         for balancer in rows.rule_balancers(rule, found, vpc, leases):
-            yield from rows.balancer_rows(balancer, vpc, view)
+            yield from rows.balancer_rows(balancer, vpc, view, hairpin_from_vip=self.config.hairpin_from_vip)
 
     def _checked(self, rule: SwitchLbRule, view: View) -> Sequence[str]:
         """Subnets with backends whose health is watched: each asks from an address of its own. IPv4 only, as in Kube-OVN."""

@@ -64,9 +64,11 @@ def on_switch(subnet: Subnet, vpc: str, view: View) -> Iterator[SetElement]:
         yield SetElement(RowKey("Logical_Switch", subnet.metadata.name), "load_balancer_group", group)
 
 
-def balancer_rows(made: Balancer, vpc: str, view: View) -> Iterator[Contribution]:
+def balancer_rows(made: Balancer, vpc: str, view: View, *, hairpin_from_vip: bool = False) -> Iterator[Contribution]:
     """The row without its VIPs, which are said one by one: a change of one writes that one only."""
-    options = {"reject": "true", "event": "false", "hairpin_snat_ip": " ".join(HAIRPIN_IPS.values())}
+    options = {"reject": "true", "event": "false"}
+    if not hairpin_from_vip:
+        options["hairpin_snat_ip"] = " ".join(HAIRPIN_IPS.values())
     if made.protocol == "udp" or made.cuts_connections:
         # without this, a client without connections goes on sending from the same port to an endpoint that is gone
         options["ct_flush"] = "true"

@@ -11,6 +11,9 @@ from ovnloom.core.base import net
 from ovnloom.core.kube.kinds import PODS
 from ovnloom.core.ovn.session import Session
 from ovnloom.plugins.acl.plugin import AclPlugin
+from ovnloom.plugins.service.plugin import ServicePlugin
+from ovnloom.plugins.service.settings import ServiceConfig
+from ovnloom.sdk import ClusterConfig
 from ovnloom.sdk.names import HAIRPIN_IPS
 from ovnloom.sdk.testing import pod
 from tests.functional.acl.chassis import Chassis
@@ -22,12 +25,13 @@ from tests.plugins.service.words import endpoint, piece, service
 pytestmark = pytest.mark.ovn
 
 
-async def test_no_policy_stands_between_a_pod_and_itself(ovn: Ovn) -> None:
+@pytest.mark.parametrize(("from_vip", "source"), [(False, HAIRPIN_IPS["ip4"]), (True, "10.96.0.10")])
+async def test_no_policy_stands_between_a_pod_and_itself(ovn: Ovn, from_vip: bool, source: str) -> None:
     ovn.northd()
     chassis = Chassis(ovn)
     session = Session("OVN_Northbound", ovn.remote("nb"))
     await session.start()
-    bridge = Bridge(ovn, session, AclPlugin)
+    bridge = Bridge(ovn, session, AclPlugin, ServicePlugin(ServiceConfig(hairpin_from_vip=from_vip), ClusterConfig()))
     await bridge.apply(pod("a"), pod("b"))
     a, b = bridge.address("a"), bridge.address("b")
     await bridge.apply(network_policy("shut"), service(), piece(endpoint(a, "a")))
@@ -37,7 +41,7 @@ async def test_no_policy_stands_between_a_pod_and_itself(ovn: Ovn) -> None:
     chassis.flows()
     syn(bridge, "b", "10.96.0.10", 80, "p1")
     syn(bridge, "a", "10.96.0.10", 80, "p0")
-    assert arrived(sent, HAIRPIN_IPS["ip4"], a)
+    assert arrived(sent, source, a)
     assert between(b, a) not in sent.read_bytes()
     await session.stop()
 

@@ -8,7 +8,6 @@ from typing import Any
 import pytest
 
 from ovnloom.sdk.internal.match import parse
-from ovnloom.sdk.names import HAIRPIN_IPS
 from ovnloom.sdk.testing import FakeCluster, pod
 from tests.plugins.acl.words import acls, addresses, admin_policy, namespace, network_policy, ports, security_group
 
@@ -57,7 +56,7 @@ def test_only_numbers_and_names_of_ours_get_into_a_match(world: FakeCluster, evi
     assert {(failure.key.name, failure.reason) for failure in world.failures} == {("bad", "Invalid")}
     assert acls(world, "good.other") == before
     for row in world.rows("ACL").values():
-        match = str(row["match"]).replace(HAIRPIN_IPS["ip6"], "6")
+        match = str(row["match"])
         assert plain(match), match
         parse(str(row["match"]).replace("^internal_ips_v4", "192.168.0.2"))
     assert list(world.rows("Meter")) == ["acl-log"]

@@ -20,7 +20,7 @@ from ovnloom.plugins.acl.security_group import GROUPS_ANNOTATION, SECURITY_GROUP
 from ovnloom.plugins.node.plugin import NodePlugin
 from ovnloom.plugins.subnet.plugin import SubnetPlugin
 from ovnloom.plugins.vpc.plugin import VpcPlugin
-from ovnloom.sdk.names import ALLOWED_NAMESPACES, HAIRPIN_IPS
+from ovnloom.sdk.names import ALLOWED_NAMESPACES
 from ovnloom.sdk.testing import FakeCluster, pod
 from tests.plugins.acl.words import acls, addresses, ports, said, security_group, subnet
 
@@ -238,7 +238,7 @@ def test_a_private_subnet(world: FakeCluster) -> None:
     assert acls(world, "blue") == {
         ("to-lport", 2, 1000, "ip", "drop"),
         ("to-lport", 2, 1001, 'outport == "blue-ovn-cluster" && ip', "allow-related"),
-        *(("to-lport", 2, 1001, f"{family}.src == {address}", "allow-related") for family, address in HAIRPIN_IPS.items()),
+        ("to-lport", 2, 1001, "flags.loopback && ip", "allow-related"),
         ("to-lport", 2, 3000, "ip4.src == 100.64.0.0/16", "allow-related"),
         ("to-lport", 2, 3000, "ip4.src == $nodes.ip4", "allow-related"),
         ("to-lport", 2, 1001, "ip4.src == 10.30.0.0/24", "allow-related"),
