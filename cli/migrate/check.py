@@ -24,7 +24,7 @@ from ovnloom.core.engine.inherited import ROWS_LEFT
 from ovnloom.core.kube.client import Client
 from ovnloom.core.kube.cluster import CLUSTER_KEY
 from ovnloom.core.kube.failure import WAITING
-from ovnloom.core.kube.kinds import NODES, PODS
+from ovnloom.core.kube.kinds import NODES, PODS, VPCS
 from ovnloom.core.kube.resource import Key
 from ovnloom.core.plugin_host import loading, plugins
 from ovnloom.sdk.simulation.dry_run import DryRun, merged, plain
@@ -192,7 +192,8 @@ def rehearse(dry_run: DryRun, report: Report) -> None:
             )
     database = dry_run.database
     dnat_rules = dry_run.caches.get(adjustments.DNAT_RULES, ())
-    database.commit(northbound.vendor_marks(database.replica, {key.name for key in dnat_rules}))
+    vpcs = map(plain, dry_run.caches[VPCS.resource].all())
+    database.commit(northbound.vendor_marks(database.replica, {key.name for key in dnat_rules}, vpcs))
     for name in adjustments.unlabelled_gateways([plain(node) for node in dry_run.caches[NODES.resource].all()], database.replica):
         dry_run.put({"apiVersion": "v1", "kind": "Node", "metadata": {"name": name, "labels": {adjustments.GATEWAY_LABEL: "true"}}})
         report.differences.append(

@@ -14,6 +14,7 @@ from ovnloom.cli.migrate.steps import Steps
 CONNECTIONS = "/run/openvswitch/connections"  # see agent/pod_network/connections.py
 STORE = 'mkdir -p -m 700 "${0%/*}" && cat >"$0.new" && mv "$0.new" "$0"'
 NODES_AT_ONCE = 20
+REQUEUE = "ovnloom.io/requeue"
 
 
 def replace_gateways(steps: Steps) -> None:
@@ -28,16 +29,24 @@ def replace_gateways(steps: Steps) -> None:
         names = {(pod.namespace, pod.object["metadata"]["labels"][state.EGRESS_GATEWAY]) for pod in held}
         steps.wait(lambda: all(_has_replicas(cluster, *name) for name in names), "new Pods of the egress gateways")
         replaced = True
+    _requeue(steps, "--all")  # an interrupted run may have deleted a workload
     for workload in state.gateways(cluster, ours=steps.to_kube_ovn):
         kind, name = objects.identity(workload)
         steps.say(f"gateway {name}")
         selector = _selector(workload["spec"]["selector"]["matchLabels"])
         _copy_connections(cluster, cluster.pods(selector, namespace=workload["metadata"]["namespace"]))
         objects.delete(cluster, [workload], "--cascade=foreground" if kind == "Deployment" else "--cascade=background")
+        _requeue(steps, *(owner["name"] for owner in workload["metadata"].get("ownerReferences", ()) if owner["kind"] == "VpcNatGateway"))
         steps.wait(partial(_is_replaced, cluster, workload, not steps.to_kube_ovn), f"a new {kind} {name} that is ready")
         replaced = True
     for agent in _our_agents(cluster) if replaced else ():
         cluster.exec(agent, "rm", "-rf", CONNECTIONS)
+
+
+def _requeue(steps: Steps, *nat_gateways: str) -> None:
+    """Kube-OVN 1.12 does not watch their workloads: it creates a missing one only when the gateway changes."""
+    for change in (f"{REQUEUE}=true", f"{REQUEUE}-") if steps.to_kube_ovn and nat_gateways else ():
+        steps.cluster.kubectl("annotate", "vpc-nat-gateways.kubeovn.io", *nat_gateways, "--overwrite", change)
 
 
 def _is_replaced(cluster: Cluster, old: Json, ours: bool) -> bool:

@@ -82,17 +82,23 @@ def is_taken_over(cluster: Cluster) -> bool:
     return any(OWNER_TAG in dict(row["external_ids"][1]) for row in result["rows"])
 
 
-def vendor_marks(replica: Replica, dnat_rules: Collection[str]) -> list[Op]:
+def vendor_marks(replica: Replica, dnat_rules: Collection[str], vpcs: Iterable[Json]) -> list[Op]:
     """Gives ``vendor`` to the rows of Kube-OVN that lack it: our controller leaves all rows without it alone."""
     unmarked = (row for row in rows(replica) if "external_ids" in row and "vendor" not in row["external_ids"])
+    routes = {
+        (vpc["metadata"]["name"], route.get("cidr"), hop)
+        for vpc in vpcs
+        for route in vpc.get("spec", {}).get("staticRoutes") or ()
+        for hop in route.get("nextHopIP", "").split(",")
+    }
     return [
         Mutate(row.table, row.uuid, "external_ids", insert={"vendor": VENDOR})
         for row in unmarked
-        if _is_kube_ovns(row, replica, dnat_rules)
+        if _is_kube_ovns(row, replica, dnat_rules, routes)
     ]
 
 
-def _is_kube_ovns(row: ReplicaRow, replica: Replica, dnat_rules: Collection[str]) -> bool:
+def _is_kube_ovns(row: ReplicaRow, replica: Replica, dnat_rules: Collection[str], routes: Collection[tuple[str, str, str]]) -> bool:
     parents = [parent for place in replica.parents(row.table, row.uuid) if (parent := replica.get(place.table, place.uuid))]
     if any(parent.table in ("Logical_Switch", "Logical_Router") and parent["external_ids"].get("vendor") != VENDOR for parent in parents):
         return False
@@ -105,10 +111,11 @@ def _is_kube_ovns(row: ReplicaRow, replica: Replica, dnat_rules: Collection[str]
             return bool(row["name"].endswith("_meter"))
         case "Logical_Switch_Port":
             return row["type"] in ("router", "localnet")
-        case "Logical_Router_Static_Route":  # by the router's own address, or for one Pod with an external address
+        case "Logical_Router_Static_Route":  # in its Vpc's spec, by the router's own address, or for one Pod with an external address
             ports = filter(None, (replica.get(ROUTER_PORTS, uuid) for parent in parents for uuid in parent["ports"]))
             own = {network.partition("/")[0] for port in ports for network in port["networks"]}
-            return row["nexthop"] in own or (row["policy"] == {"src-ip"} and "/" not in row["ip_prefix"])
+            listed = any((parent["name"], row["ip_prefix"], row["nexthop"]) in routes for parent in parents)
+            return listed or row["nexthop"] in own or (row["policy"] == {"src-ip"} and "/" not in row["ip_prefix"])
     return False
 
 

@@ -173,3 +173,4 @@ def _restore_node(steps: Steps, node: str) -> None:
         steps.cluster.exec(pod, "sh", "-c", LEAVE_NODE)
     objects.delete(steps.cluster, [pod.object for pod in state.pods(steps.cluster, PARKED_APP, node=node)])
     steps.replace_pod(node, SWITCH_APP)
+    steps.await_ports(node)

@@ -19,6 +19,7 @@ from ovnloom.cli.migrate.gateways import replace_gateways
 from ovnloom.cli.migrate.objects import AGENT, CONTROLLER, CRD, SWITCH, Json
 from ovnloom.cli.migrate.state import PARKED_APP, SWITCH_APP, Saved
 from ovnloom.cli.migrate.steps import Steps
+from ovnloom.core.kube.kinds import VPCS
 
 NODES, DATABASES, GATEWAYS = "nodes", "databases", "gateways"
 STOPS = (NODES, "controller", DATABASES, GATEWAYS)
@@ -65,6 +66,7 @@ def take_over(steps: Steps, saved: Saved, chart: Chart) -> Iterator[str]:
             steps.say(f"node {node} ({number} of {len(nodes)})")
             _take_switch(steps, node)
             steps.replace_pod(node, AGENT)
+            steps.await_ports(node)
             yield node
     yield NODES
     steps.say("controller")
@@ -118,7 +120,7 @@ def _replace_controller(steps: Steps) -> None:
                 if patch := adjustments.patch(resource, obj):
                     cluster.kubectl("patch", resource, obj["metadata"]["name"], "--type=merge", "-p", json.dumps(patch))
         copy = northbound.read(cluster)
-        northbound.write(cluster, copy, northbound.vendor_marks(copy.replica, steps.dnat_rules()))
+        northbound.write(cluster, copy, northbound.vendor_marks(copy.replica, steps.dnat_rules(), cluster.objects(VPCS.resource)))
         if gateways := adjustments.unlabelled_gateways(cluster.objects("nodes"), northbound.read(cluster).replica):
             cluster.kubectl("label", "nodes", *gateways, "--overwrite", f"{adjustments.GATEWAY_LABEL}=true")
         if not northbound.has_our_schema(cluster):  # our members convert it; their ovn-northd waits for our controller

@@ -17,6 +17,9 @@ ELECTION = 7  # seconds after which a member without a leader has started an ele
 RAFT_TERMS = """for db in nb:OVN_Northbound sb:OVN_Southbound; do
   ovs-appctl -t /var/run/ovn/ovn${db%:*}_db.ctl cluster/status ${db#*:} 2>&1 | grep -E '^(Term|Leader):'
 done; true"""  # nothing, if there is a single member
+# Prints nothing if the node has Pods, and none of them has flows.
+CONNECTED_PODS = """ip -o link | grep -q '_h@' || echo none
+ovs-vsctl -t 10 --bare --columns=name find Interface external_ids:ovn-installed=true 'ofport>0' | grep '_h$'; true"""
 
 
 @dataclass
@@ -58,6 +61,15 @@ class Steps:
         objects.delete(self.cluster, [pod.object for pod in self.others(node, app)])
         whose = state.THEIRS if self.to_kube_ovn else state.OURS
         self.wait(lambda: state.owner(state.pods(self.cluster, app, node=node)) == whose, f"the new Pod with the label app={app} on {node}")
+
+    def await_ports(self, node: str) -> None:
+        """A switch that has lost its database is Ready. Other nodes must not follow it."""
+
+        def connected() -> bool:
+            pods = (pod for pod in state.pods(self.cluster, state.SWITCH_APP, node=node) if pod.ready)
+            return any(self.cluster.exec(pod, "sh", "-c", CONNECTED_PODS).strip() for pod in pods)
+
+        self.wait(connected, f"the switch on {node} to connect its Pods (see the log of its ovs-ovn before you go on)")
 
     def replace_databases(self) -> None:
         """Returns when the elections are over: until then new Pods wait, and so would the traffic of a gateway that is replaced."""

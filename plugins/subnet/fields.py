@@ -57,6 +57,7 @@ FIELDS: FieldRules = {
         "spec.enableIPv6RA": IGNORE,
         "spec.ipv6RAConfigs": IGNORE,
         "spec.enableEcmp": IGNORE,
+        ANNOTATION + "last_vpc_name": SUPPORTED,  # a note of older versions of Kube-OVN to itself
         "spec.enableExternalLBAddress": IGNORE,
         "spec.policyRoutingPriority": IGNORE,  # with externalEgressGateway only, as the next one
         "spec.policyRoutingTableID": IGNORE,

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from ovnloom.plugins.vpc.model import VPCS
-from ovnloom.sdk import CONFIG_MAPS, IGNORE, FieldRule, FieldRules
+from ovnloom.sdk import CONFIG_MAPS, IGNORE, SUPPORTED, FieldRule, FieldRules
 from ovnloom.sdk.names import ANNOTATION
 
 FIELDS: FieldRules = {
@@ -14,6 +14,7 @@ FIELDS: FieldRules = {
             instead="it needs Kube-OVN's patch to OVN (options:bfd-only); egress gateways and routes with bfdId run BFD without it",
         ),
         ANNOTATION + "vpc_lb": IGNORE,
+        ANNOTATION + "last_policies": SUPPORTED,  # a note of older versions of Kube-OVN to itself
     },
     CONFIG_MAPS: {
         "name ovn-vpc-nat-config": FieldRule(refused=False, instead="NAT gateways of Vpcs need the plugin natgateway"),

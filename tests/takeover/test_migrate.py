@@ -7,7 +7,7 @@ from uuid import uuid4
 
 from ovnloom.cli.migrate import check
 from ovnloom.cli.migrate.adjustments import GATEWAY_LABEL
-from ovnloom.cli.migrate.northbound import PORTS, for_kube_ovn, rows, vendor_marks
+from ovnloom.cli.migrate.northbound import PORTS, ROUTES, for_kube_ovn, rows, vendor_marks
 from ovnloom.core.ovn.ops import Insert, Mutate, Ref
 from ovnloom.sdk.testing import Database
 from tests.takeover.recording import Json, cluster_of, northbound, objects
@@ -16,9 +16,9 @@ from tests.takeover.test_rows import contents, named, taken_over
 DNAT_RULES = {obj["metadata"]["name"] for obj in objects() if obj["kind"] == "OvnDnatRule"}
 
 
-def report_on(manifests: list[Json]) -> check.Report:
+def report_on(manifests: list[Json], database: Database | None = None) -> check.Report:
     report = check.Report("1.17.0", "a recording", {})
-    check.rehearse(cluster_of(manifests, northbound()), report)
+    check.rehearse(cluster_of(manifests, database or northbound()), report)
     return report
 
 
@@ -62,12 +62,20 @@ def test_rows_without_a_vendor_are_recognized_and_those_of_others_are_not() -> N
     switch = next(iter(database.replica.table("Logical_Switch")))
     database.commit([Mutate(row.table, row.uuid, "external_ids", delete=("vendor",)) for row in old])
     database.commit([theirs, Mutate("Logical_Switch", switch, "acls", insert=(Ref(theirs.uuid),))])
-    database.commit(vendor_marks(database.replica, DNAT_RULES))
+    database.commit(vendor_marks(database.replica, DNAT_RULES, ()))
     after = taken_over(database=database).database.replica
     assert after.get("ACL", theirs.uuid)
     assert [row for row in contents(after) if row[1].get("match") != "udp.dst == 9" and "Logical_Switch/" not in row[0]] == [
         row for row in contents(taken_over().database.replica) if "Logical_Switch/" not in row[0]
     ]
+
+
+def test_static_routes_without_a_vendor_do_not_block_the_takeover() -> None:
+    """Kube-OVN 1.12 gives them no ``external_ids``."""
+    database = northbound()
+    routes = [row for row in database.replica.table(ROUTES).values() if dict(row["external_ids"]) == {"vendor": "kube-ovn"}]
+    database.commit([Mutate(ROUTES, row.uuid, "external_ids", delete=("vendor",)) for row in routes])
+    assert routes and report_on(objects(), database) == report_on(objects())
 
 
 def test_a_rollback_leaves_nothing_of_ours_and_can_be_taken_over_again() -> None:

@@ -39,8 +39,11 @@ def values(cluster: Cluster) -> Json:
     pinger = {"PINGER_EXTERNAL_ADDRESS": plan.address(OUTSIDE), "PINGER_EXTERNAL_DOMAIN": CLUSTER_DNS}
     section = "dual_stack" if plan.dual else plan.options.stack
     no_disk = {part: {"limits": {"ephemeral-storage": "0"}} for part in PARTS}  # nodes in containers report none
+    # Unschedulable until give_tun: two Pods that convert one database at the same time may lose it.
+    no_disk["ovs-ovn"] = {"requests": {"cpu": "9999"}, "limits": {"cpu": "9999", "ephemeral-storage": "0"}}
     networking = {"IFACE": "br-phy", "NET_STACK": section, "ENABLE_SSL": os.environ.get("OVNLOOM_KUBE_OVN_TLS") == "true"}
-    return no_disk | {"DISABLE_MODULES_MANAGEMENT": True, "networking": networking, section: pinger}
+    masters = {"MASTER_NODES": ",".join(map(plan.address, range(1, len(plan.masters) + 1))), "replicaCount": len(plan.masters)}  # for 1.12
+    return no_disk | masters | {"DISABLE_MODULES_MANAGEMENT": True, "networking": networking, section: pinger}
 
 
 def values_v2(cluster: Cluster) -> Json:
@@ -69,6 +72,7 @@ def give_tun(cluster: Cluster) -> None:
     for node in cluster.plan.nodes:
         cluster.on(node, "sh", "-c", f"mkdir {folder} && mknod -m 666 {folder}/tun c 10 200")
     switch = {"name": "openvswitch", "securityContext": {"privileged": True}, "volumeMounts": [{"name": "tun", "mountPath": "/dev/net"}]}
+    switch["resources"] = {"requests": {"cpu": "200m"}, "limits": {"cpu": "2"}}
     spec = {"containers": [switch], "volumes": [{"name": "tun", "hostPath": {"path": folder}}]}
     cluster.kubectl("-n", SYSTEM, "patch", "daemonset/ovs-ovn", "-p", json.dumps({"spec": {"template": {"spec": spec}}}))
 

@@ -36,7 +36,7 @@ pytestmark = pytest.mark.node
 
 OPTIONS = Options(stack=os.environ.get("OVNLOOM_KUBE_OVN_STACK", "ipv4"), masters=3, proxy="iptables")
 OWN_VALUES = {"global": {"images": {"kubeovn": {"tag": "dev"}}}, "networking": {"DATAPATH_TYPE": "netdev", "IFACE": "eth1"}}
-OVN_FIP, OVN_SNAT, NAT_FIP, NAT_SNAT = in_vlan(10, 150), in_vlan(10, 151), management(200), management(201)
+OVN_FIP, OVN_SNAT, NAT_FIP, NAT_SNAT = in_vlan(10, 150), in_vlan(10, 151), management(210), management(211)
 WIRE = "ovn-vpc-external-network"
 KILLED_AFTER = 2  # seconds in a step
 SERVICE, NODE_PORT = "10.96.9.9", 30700
@@ -120,7 +120,12 @@ def populate(cluster: Cluster) -> None:
     for name, (namespace, node, address) in PODS.items():
         cluster.create(pod_spec(namespace, name, node=node, image=TOOLS, command=ECHO, notes={f"{ANNOTATION}ip_address": address}))
     pods(cluster)
-    cluster.create(*rules())
+    cluster.create(*(rule for rule in rules() if rule["kind"] != "VpcEgressGateway" or has_egress_gateways(cluster)))
+
+
+def has_egress_gateways(cluster: Cluster) -> bool:
+    """They came with Kube-OVN 1.14."""
+    return "vpc-egress-gateways" in cluster.kubectl("get", "crd", "-o", "name")
 
 
 def pods(cluster: Cluster) -> dict[str, Pod]:
@@ -136,6 +141,7 @@ def traffic_of(cluster: Cluster) -> Traffic:
     paths = {
         "Pod to Pod, by a policy": Path(within["client"], PODS["server"][2]),
         "ClusterIP": Path(within["stranger"], SERVICE, pings=False),
+        "ClusterIP, to the client itself": Path(within["client"], SERVICE, pings=False),
         "NodePort": Path(outside, management(2), NODE_PORT, pings=False),
         "natOutgoing": Path(within["client"], management(OUTSIDE)),
         "centralized gateway": Path(within["central"], management(OUTSIDE)),
@@ -145,8 +151,9 @@ def traffic_of(cluster: Cluster) -> Traffic:
         "OvnSnatRule": Path(within["snat"], in_vlan(10, OUTSIDE)),
         "FIP of the NAT gateway": Path(outside, NAT_FIP),
         "SNAT of the NAT gateway": Path(within["nat-snat"], management(OUTSIDE)),
-        "egress gateway": Path(within["egress"], management(OUTSIDE)),
     }
+    if has_egress_gateways(cluster) and cluster.all("vpc-egress-gateways", "by-egress"):
+        paths["egress gateway"] = Path(within["egress"], management(OUTSIDE))
     if cluster.plan.dual:
         paths["Pod to Pod, IPv6"] = Path(within["client"], pod["server"].addresses["6"])
     return Traffic(cluster, paths, {"forbidden by a policy": (pod["stranger"], pod["server"])})
