@@ -224,6 +224,7 @@ kubelet_conf: &kubelet {idle: nothing here uses the kubelet's folder}
 log_conf:
   LOG_DIR: ours
 ovn-central:
+  extraRelays: ours
   requests: ours
   limits: ours
   logLevel: ours

@@ -49,6 +49,7 @@ class Members:
     numbers: tuple[int, ...]
     tls: bool = False
     log_files: str = ""
+    extra_relays: int = 0
     schemas: dict[int, str] = field(default_factory=dict)
     """By number: the folder with the schemas of its image, if that is another than the box's."""
     running: dict[int, subprocess.Popen[bytes]] = field(default_factory=dict)
@@ -60,6 +61,7 @@ class Members:
             "POD_IP": f"127.0.0.{number}",
             "NODE_IPS": ",".join(f"127.0.0.{n}" for n in self.numbers),
             "ELECTION_TIMER": "1000",
+            "EXTRA_RELAYS": str(self.extra_relays),
             "LOG_FILES": self.log_files,
             "ENABLE_SSL": "true" if self.tls else "false",
             "TLS_DIR": "/tmp/tls",

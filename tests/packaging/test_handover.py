@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 import re
 from collections.abc import Iterator
 from pathlib import Path
@@ -114,6 +115,25 @@ def test_a_bad_save_is_not_restored(node: SwitchNode, damage: str, reason: str) 
     new = node.start()
     new.wait_started()
     assert f"{SAVED} is not restored: {reason}" in new.log.read_text() and not Path(node.box.path(SAVED)).exists()
+
+
+def test_a_database_without_its_file_is_taken_over(node: SwitchNode) -> None:
+    node.box.shell("rm /etc/openvswitch/conf.db /etc/openvswitch/system-id.conf")
+    old = node.owner
+    node.start().wait_started()
+    old.end()
+    wait_for(node.reaches_other_pod)
+
+
+def test_an_older_open_vswitch_can_convert_the_database(node: SwitchNode) -> None:
+    """That of Kube-OVN 1.12 to 1.14 allows three prefixes."""
+    wait_for(lambda: len(node.box.run("ovs-vsctl", "--bare", "--columns=prefixes", "list", "Flow_Table").split()) == 4)
+    node.owner.end()
+    schema = json.loads(node.box.run("cat", "/usr/share/openvswitch/vswitch.ovsschema"))
+    schema["tables"]["Flow_Table"]["columns"]["prefixes"]["type"]["max"] = 3
+    Path(node.box.path("/tmp/older")).write_text(json.dumps(schema))
+    assert node.box.succeeds("sh", "-c", "ovsdb-tool compact $0 && ovsdb-tool convert $0 /tmp/older", "/etc/openvswitch/conf.db")
+    node.start().wait_started()
 
 
 def test_upgrade_from_the_released_version_and_back(node: SwitchNode) -> None:

@@ -25,8 +25,8 @@ PORTS = {"northbound": 6641, "southbound": 6642, "northbound members": 6643, "so
 class Node:
     """A client with the certificate of *chassis*."""
 
-    def __init__(self, box: Box, chassis: str) -> None:
-        self.box, self.folder = box, f"/tmp/{chassis}"
+    def __init__(self, box: Box, chassis: str, port: int = 6649) -> None:
+        self.box, self.folder, self.port = box, f"/tmp/{chassis}", port
         outside = Path(box.path(self.folder))
         outside.mkdir()
         key = pki.new_key()
@@ -39,13 +39,13 @@ class Node:
 
     def sbctl(self, *words: str) -> str:
         """What the server that nodes speak to answers, good or bad."""
-        program = shlex.join(["ovn-sbctl", "--no-leader-only", "-t", "60", *self.keys(), "--db=ssl:127.0.0.1:6649", *words])
+        program = shlex.join(["ovn-sbctl", "--no-leader-only", "-t", "60", *self.keys(), f"--db=ssl:127.0.0.1:{self.port}", *words])
         return self.box.shell(f"{program} 2>&1", check=False)
 
 
 @pytest.fixture(params=[(1,), (1, 2, 3)], ids=["one member", "three members"])
 def central(request: pytest.FixtureRequest, box: Box, tmp_path: Path) -> Members:
-    members = Members(box, tmp_path / "log", request.param, tls=True)
+    members = Members(box, tmp_path / "log", request.param, tls=True, extra_relays=1)
     put_certificates(box)
     members.start(*members.numbers)
     members.wait_ready(*members.numbers)
@@ -54,7 +54,7 @@ def central(request: pytest.FixtureRequest, box: Box, tmp_path: Path) -> Members
 
 
 def test_a_node_changes_its_own_chassis_only(central: Members) -> None:
-    one, two = Node(central.box, "one"), Node(central.box, "two")
+    one, two = Node(central.box, "one", port=10681), Node(central.box, "two")
     wait_for(lambda: one.sbctl("chassis-add", "one", "geneve", "192.0.2.1") == "")
     assert two.sbctl("chassis-add", "two", "geneve", "192.0.2.2") == ""
     # by a relay, which is behind
@@ -62,6 +62,7 @@ def test_a_node_changes_its_own_chassis_only(central: Members) -> None:
     for words in (("chassis-del", "two"), ("chassis-add", "three", "geneve", "192.0.2.3"), ("set", "SB_Global", ".", "options:a=b")):
         assert "permission error" in one.sbctl(*words)
     assert "permission error" in one.sbctl("set", "Chassis", "two", "external_ids:a=b")
+    assert "permission error" in two.sbctl("set", "Chassis", "one", "external_ids:a=b")
     assert one.sbctl("set", "Chassis", "one", "external_ids:a=b") == ""
     assert sorted(two.sbctl("--bare", "--columns=name", "list", "Chassis").split()) == ["one", "two"]
 
@@ -205,6 +206,22 @@ def test_another_certificate_is_taken_without_a_restart(switch: Box, tmp_path: P
     pid = wait_for(lambda: (said := switch.shell(STATUS, check=False)).startswith("not connected") and said.split()[-1])
     switch.shell("touch /tmp/granted")
     wait_for(lambda: switch.shell(STATUS) == f"connected\n{pid}")
+
+
+@pytest.mark.node
+def test_a_node_uses_whichever_relay_it_reaches(box: Box, tmp_path: Path) -> None:
+    """It still knows of more relays than there are, as during an upgrade that lowers their number."""
+    members = Members(box, tmp_path / "log", (1,), extra_relays=2)
+    closed = "add table inet f; add chain inet f in { type filter hook input priority 0; }; add rule inet f in tcp dport {6642, 10681} drop"
+    box.shell(NIC + RULES)
+    members.start(1)
+    members.wait_ready(1)
+    box.run("nft", closed)
+    start(box, tmp_path / "ovs", ENABLE_SSL="false", EXTRA_RELAYS="3")
+    wait_for(lambda: "n1" in box.run("ovn-sbctl", "--db=unix:/tmp/run1/ovnsb_db.sock", "show"))
+    members.started_again(1, "nodes-10682", members.kill(1, "nodes-10682"))
+    box.run("ovn-nbctl", "-t", "60", "--wait=hv", "--db=unix:/tmp/run1/ovnnb_db.sock", "ls-add", "after")
+    members.end(1)
 
 
 def test_the_databases_take_new_certificates_without_a_restart(box: Box, tmp_path: Path) -> None:

@@ -53,6 +53,9 @@ spec:
             - name: POD_NAMESPACE
               valueFrom: {fieldRef: {fieldPath: metadata.namespace}}
             - {name: ENABLE_SSL, value: {{ .Values.networking.ENABLE_SSL | quote }}}
+            {{- with (index .Values "ovn-central").extraRelays }}
+            - {name: EXTRA_RELAYS, value: {{ int64 . | quote }}}
+            {{- end }}
             {{- with .Values.networking.CLUSTER_NAME }}
             - {name: CLUSTER_NAME, value: {{ quote . }}}
             {{- end }}

@@ -67,6 +67,9 @@ spec:
             {{- end }}
             - {name: NODE_IPS, value: {{ include "ovnloom.members" . | quote }}}
             - {name: ENABLE_SSL, value: {{ .Values.networking.ENABLE_SSL | quote }}}
+            {{- with (index .Values "ovn-central").extraRelays }}
+            - {name: EXTRA_RELAYS, value: {{ int64 . | quote }}}
+            {{- end }}
             {{- with .Values.networking.CLUSTER_NAME }}
             - {name: CLUSTER_NAME, value: {{ quote . }}}
             {{- end }}

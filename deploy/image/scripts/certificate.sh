@@ -8,8 +8,11 @@ OWN=$C IN_USE=/run/tls FORMER=${FORMER_TLS_DIR:-/var/run/former-tls}
 TLS=()
 [ "$PROTOCOL" = tcp ] || TLS=("--private-key=$IN_USE/node.pem" "--certificate=$IN_USE/node.pem" "--ca-cert=$IN_USE/ca.pem")
 
+# ovn-controller tries them in a random order. That spreads the nodes, and lets the number of relays change while they run.
 southbound() { # its addresses; with a certificate of its own a node is let in at another port (nodes.sh)
-  if [ "$PROTOCOL" = tcp ] || [ $IN_USE -ef /run/tls-of-all ]; then remotes 6642; else remotes 6649; fi
+  if [ "$PROTOCOL" = tcp ]; then remotes 6642 "${RELAY_PORTS[@]}"
+  elif [ $IN_USE -ef /run/tls-of-all ]; then remotes 6642
+  else remotes 6649 "${RELAY_PORTS[@]}"; fi
 }
 use() { ln -sfn "$1" $IN_USE.new && mv -T $IN_USE.new $IN_USE && show_certificates; }
 show_certificates() { # without the key: kube-ovn-cni tells when they expire

@@ -66,15 +66,24 @@ keep() { # keep NAME: blocks until TERM, which ends the daemon. After USR1 it on
   done
 }
 
-# The addresses of the databases, for clients: remotes PORT -> "ssl:10.0.0.1:6642,ssl:…"
+use_jemalloc() { # before the exec of a daemon of OVN, which would spend a third of its time in glibc's allocator (docs/performance.md)
+  # It does not work with larger pages than it was built for.
+  [ -n "$(LD_PRELOAD=libjemalloc.so.2 bash -c : 2>&1)" ] || export LD_PRELOAD=libjemalloc.so.2 MALLOC_CONF=background_thread:true
+}
+
+# The addresses of the databases, for clients: remotes PORT… -> "ssl:10.0.0.1:6642,ssl:…"
 bracket() { if [[ $1 == *:* ]]; then echo "[$1]"; else echo "$1"; fi; }
 remotes() {
-  local address list=""
-  for address in "${MEMBERS[@]}"; do list+=",$PROTOCOL:$(bracket "$address"):$1"; done
+  local address port list=""
+  for port; do
+    for address in "${MEMBERS[@]}"; do list+=",$PROTOCOL:$(bracket "$address"):$port"; done
+  done
   echo "${list#,}"
 }
 
-# ENABLE_SSL, NODE_IPS -> PROTOCOL, MEMBERS
+# ENABLE_SSL, NODE_IPS, EXTRA_RELAYS -> PROTOCOL, MEMBERS, RELAY_PORTS
+RELAY_PORTS=()
+while ((${#RELAY_PORTS[@]} < ${EXTRA_RELAYS:-0})); do RELAY_PORTS+=($((10681 + ${#RELAY_PORTS[@]}))); done
 PROTOCOL=tcp
 [ "${ENABLE_SSL:-false}" != true ] || PROTOCOL=ssl
 IFS=, read -ra MEMBERS <<<"${NODE_IPS:-${POD_IP:-}}"

@@ -121,15 +121,20 @@ def in_handover() -> bool:
     return False
 
 
+def relays() -> list[str]:
+    return [file.stem for file in Path(OVN).glob("nodes*.json")]
+
+
 def central_answers() -> None:
-    for daemon in ("ovnnb_db", "ovnsb_db", "ovn-northd", *(["nodes"] if Path(OVN, "nodes.json").exists() else [])):
+    for daemon in ("ovnnb_db", "ovnsb_db", "ovn-northd", *relays()):
         require_answer(daemon, f"{OVN}/{daemon}.ctl")
 
 
 def central_live() -> None:
     """The processes answer, whatever the state of the Raft cluster: a restart would not bring a lost majority back."""
     central_answers()
-    daemons = {"ovsdb-server-nb": "ovnnb_db", "ovsdb-server-sb": "ovnsb_db", "ovsdb-server-nodes": "nodes", "ovn-northd": "ovn-northd"}
+    daemons = {"ovsdb-server-nb": "ovnnb_db", "ovsdb-server-sb": "ovnsb_db", "ovn-northd": "ovn-northd"}
+    daemons |= {f"ovsdb-server-{relay}": relay for relay in relays()}
     rotate({f"ovn/{log}": f"{OVN}/{daemon}.ctl" for log, daemon in daemons.items()})
 
 
@@ -183,8 +188,8 @@ def central_ready() -> None:
             require_room()
         served("ovnsb_db", "OVN_Southbound")
     except Unhealthy:
-        if IN_CLUSTER:  # the relay would serve nodes its stale copy for another 30 s
-            call(f"{OVN}/nodes.ctl", "ovsdb-server/reconnect")
+        for relay in relays() if IN_CLUSTER else ():  # it would serve nodes its stale copy for another 30 s
+            call(f"{OVN}/{relay}.ctl", "ovsdb-server/reconnect")
         raise
     central_answers()
     served("ovnnb_db", "OVN_Northbound")

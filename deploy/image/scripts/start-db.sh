@@ -5,7 +5,7 @@
 # NODE_IPS   addresses of all members, comma separated; more than one makes a Raft cluster
 # POD_IP     this member's address among them; POD_IPS: every address to listen on
 # ENABLE_SSL, ENABLE_BIND_LOCAL_IP (true), NB_PROBE_INTERVAL, SB_PROBE_INTERVAL (ms), OVN_NORTHD_PROBE_INTERVAL (ms),
-# OVN_NORTHD_N_THREADS, ELECTION_TIMER (ms), PROBE_PORT
+# OVN_NORTHD_N_THREADS, ELECTION_TIMER (ms), PROBE_PORT, EXTRA_RELAYS (0)
 set -uo pipefail
 umask 007 # kube-ovn-monitor speaks to the sockets, and has no more of root than the group
 cd "$(dirname "$0")" || exit 1
@@ -58,6 +58,7 @@ local_config() { # local_config nb|sb PORT PROBE_MS
 }
 
 server() { # server nb|sb
+  use_jemalloc
   exec ovsdb-server "${LOGGING[@]}" "${TLS[@]}" --pidfile="$RUN_DIR/ovn$1_db.pid" --overwrite-pidfile --unixctl="$RUN_DIR/ovn$1_db.ctl" \
     --remote=punix:"$RUN_DIR/ovn$1_db.sock" --remote=db:Local_Config,Config,connections "$DB_DIR/ovn$1_db.db" "$RUN_DIR/local-$1.db"
 }
@@ -102,9 +103,10 @@ settle() { # settle nb|sb PID: once it serves, trim memory on compaction, catch 
   catch_up "$1" "$2" || return 1
   forget_former_members "$1"
 }
+# With the backoff, northd rests as long as its last run took. Under churn that makes batches, which cost it and all nodes hardly more than one change.
 nb_options() { # any member may write: a follower passes it on; writing what is there already changes nothing
   local nb=(ovn-nbctl --no-leader-only -t 60 --db="unix:$RUN_DIR/ovnnb_db.sock")
-  until "${nb[@]}" init && "${nb[@]}" set NB_Global . options:use_logical_dp_groups=true \
+  until "${nb[@]}" init && "${nb[@]}" set NB_Global . options:use_logical_dp_groups=true options:northd-backoff-interval-ms=200 \
     options:northd_probe_interval="${OVN_NORTHD_PROBE_INTERVAL:-5000}" \
     options:bfd-min-rx=400 options:bfd-mult=4; do sleep 1; done # ms, packets: a gateway that is silent for longer is dead. A switch restarts in 1.1 s
 }
@@ -132,6 +134,7 @@ run_northd() {
   local nb sb
   if ((${#MEMBERS[@]} == 1)); then nb=unix:$RUN_DIR/ovnnb_db.sock sb=unix:$RUN_DIR/ovnsb_db.sock; else nb=$(remotes 6641) sb=$(remotes 6642); fi
   log_to ovn/ovn-northd
+  use_jemalloc
   exec ovn-northd "${paused[@]}" "${LOGGING[@]}" "${TLS[@]}" --pidfile="$RUN_DIR/ovn-northd.pid" --overwrite-pidfile --unixctl="$RUN_DIR/ovn-northd.ctl" \
     --ovnnb-db="$nb" --ovnsb-db="$sb" --n-threads="${OVN_NORTHD_N_THREADS:-1}"
 }
@@ -175,9 +178,13 @@ for name in "${daemons[@]}"; do
   keep "$name" &
   keeper[$name]=$!
 done
+for port in "${RELAY_PORTS[@]}"; do
+  relay=nodes-$port relay_port=$port keep nodes &
+  keeper[$port]=$!
+done
 stop() {
   trap '' TERM INT
-  for name in probes signer central nodes northd sb nb; do # readers before what they read
+  for name in probes signer central "${RELAY_PORTS[@]}" nodes northd sb nb; do # readers before what they read
     [ -n "${keeper[$name]:-}" ] || continue
     kill -TERM "${keeper[$name]}" 2>/dev/null
     wait "${keeper[$name]}"

@@ -1,7 +1,7 @@
 #!/bin/bash
 # ovs-ovn: the node's Open vSwitch database, the switch, and ovn-controller.
 #
-# NODE_NAME, POD_IPS (the node's addresses), NODE_IPS (members of ovn-central), ENABLE_SSL
+# NODE_NAME, POD_IPS (the node's addresses), NODE_IPS (members of ovn-central), EXTRA_RELAYS (on each of them), ENABLE_SSL
 # DATAPATH_TYPE  system: the kernel's module; netdev: userspace. Then br-phy takes over the tunnel NIC and its addresses, because
 #                the userspace datapath sends its tunnels only by a bridge of its own.
 # IFACE          the NIC of the tunnels, a name or regular expressions, comma separated; empty: the node's own address is used
@@ -76,6 +76,12 @@ started_database() {
   if former_pod_that_runs >/dev/null; then kill -HUP $$; else kill -TERM "$1"; fi
 }
 stop_database() { ./events.py end "$1"; }
+rescue_database() { # the server that runs has another file, or its own was deleted. An empty database would cut off all Pods
+  [ ! -s $C/conf.db ] || return 0
+  log "there is no $C/conf.db: it is copied from the database that runs"
+  ovsdb-client -t 30 backup unix:$R/db.sock >$C/conf.db.tmp && mv $C/conf.db.tmp $C/conf.db || return 0
+  [ -s $C/system-id.conf ] || vsctl get Open_vSwitch . external_ids:system-id | tr -d '"' >$C/system-id.conf
+}
 make_database_file() {
   [ -s $C/conf.db ] || { rm -f $C/conf.db && ovsdb-tool create $C/conf.db $SCHEMA; } || return 1
   # Kube-OVN, or an older image, may have made it. kube-ovn-cni reads columns that only this version has.
@@ -121,7 +127,7 @@ prepare_controller() {
   } && rm -f /run/ovn/ovn-controller.*.ctl
 }
 started_controller() { match_when_equal "$1"; }
-run_controller() { log_to ovn/ovn-controller && exec ovn-controller "${LOGGING[@]}" "${TLS[@]}" --pidfile --overwrite-pidfile unix:$R/db.sock; }
+run_controller() { log_to ovn/ovn-controller && use_jemalloc && exec ovn-controller "${LOGGING[@]}" "${TLS[@]}" --pidfile --overwrite-pidfile unix:$R/db.sock; }
 stop_controller() { ./events.py end "$1"; } # by a signal the chassis and the flows stay, for the next Pod
 
 run_probes() { exec ./probes.py switch serve "$PROBE_PORT"; }
@@ -158,7 +164,7 @@ in_background() {
 start_daemons() { # each replaces that of the Pod before, the switch last: until then it forwards
   rm -f $RESTORED $T/outcome $T/deleted
   in_background hear_request
-  ! running ovsdb-server >/dev/null || note_tunnels
+  ! running ovsdb-server >/dev/null || { note_tunnels && rescue_database; }
   freeze_former_pod && end_daemon ovn-controller && prepare_database && make_database_file || return 1
   [ ! -e $R/handover ] || in_background limit_handover
   # Of the node's name: with an empty disk it is the same chassis again. Another one could not have the tunnels' address, which the old one holds.
@@ -185,11 +191,16 @@ stop_keeper() {
   [ -z "${keeper[$1]:-}" ] || { kill -TERM "${keeper[$1]}" 2>/dev/null && outlast "${keeper[$1]}"; }
   unset "keeper[$1]"
 }
+allow_downgrade() { # Open vSwitch before 3.5 allows three prefixes, and would start with an empty database. ovn-controller sets them again
+  local table
+  for table in $(vsctl -t 5 --bare --columns=_uuid list Flow_Table 2>/dev/null); do vsctl -t 5 remove Flow_Table "$table" prefixes ipv6_src; done
+}
 stop_daemons() { # the database last
   stop_helpers
   stop_keeper controller
   stop_keeper switch
   restore_former_settings
+  allow_downgrade
   stop_keeper database
 }
 hand_over() { # the daemons run on until the next owner ends them
