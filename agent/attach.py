@@ -6,6 +6,7 @@ It waits for the controller's annotations and for ovn-controller's flows. Events
 from __future__ import annotations
 
 import asyncio
+import time
 from collections.abc import Awaitable, Callable, Collection, Iterable, Iterator, Mapping
 from contextlib import ExitStack, contextmanager, suppress
 from dataclasses import replace
@@ -69,6 +70,7 @@ class _Progress:
 
     def __init__(self) -> None:
         self.waiting_for = "an earlier request for the same container"
+        self.began = time.monotonic()
         self.seen = False  # whether the watch has shown the pod
         self.deadline: asyncio.Timeout | None = None
         self.cancelled_with: CniError | None = None
@@ -194,7 +196,8 @@ class Attaching:
                 await _route_by_source(request, attachment, namespace, pod_interface.all_routes)
                 if pod_interface.route_mtu:
                     await netns.inside(namespace, lambda: veth.limit_routes(pod_interface))
-            log.info("pod.attached", pod=f"{request.namespace}/{request.pod}", port=pod_interface.host, addresses=pod_interface.addresses)
+            name, seconds = f"{request.namespace}/{request.pod}", round(time.monotonic() - progress.began, 3)
+            log.info("pod.attached", pod=name, port=pod_interface.host, addresses=pod_interface.addresses, seconds=seconds)
             return result.added(pod_interface, request.netns, request.version)
 
     async def _attach(

@@ -118,6 +118,7 @@ def _large(result: Mapping[str, Any]) -> Iterator[tuple[str, str]]:
         yield "restart: writes and transactions", str(writes(restart) + restart["nb"]["transactions"])
         yield "restart: peak RSS, MB", f"{restart['memory']['peak_mb']:.0f}"
     if "failover_s" in result:
+        yield "seconds until a standby is ready", str(result["standby_s"])
         yield "failover: seconds until a new Pod is served", str(result["failover_s"])
 
 

@@ -20,7 +20,7 @@ DRIVER = bench.DRIVER.with_name("whole.py")
 SHAPE = ("nodes", "subnets", "services", "policies")
 SIZES = {200: (20, 4, 20, 10), 1000: (100, 10, 100, 50), 5000: (200, 20, 500, 200), 20000: (500, 20, 2000, 800)}  # by Pods
 # The table leaves the rest to the JSON files.
-SHOWN = ("cpu_ms.northd", "cpu_ms.ovn-controller", "installed_ms.p50", "installed_ms.p99", "flows.", "start.rss_mb.", "peak.rss_mb.")
+SHOWN = ("cpu_ms.northd", "cpu_ms.ovn-controller", "installed_ms.p50", "installed_ms.p99", "flows.", ".rss_mb.", ".relay")
 COSTLY_NODES = ("northd/northd", "northd/lflow", "ovn-controller/logical_flow_output", "ovn-controller/lflow_output")
 
 

@@ -130,7 +130,7 @@ class AddressAssignment:
         requests: list[tuple[bool, Key, Object, Any]] = []
         marked = dict.fromkeys([*self._queue])
         for key in marked | {key: None for key in self._errors if key.resource not in _CORE_RESOURCES}:
-            if (obj := self._find(key)) is None:
+            if (obj := self._find(key)) is None or (key.resource == PODS.resource and key in self.ipam.ports_of):  # after a reconnection
                 continue
             view = self._new_view()
             outcome = collect_requests(partial(self.plugins.fan_out, obj=obj, view=view))

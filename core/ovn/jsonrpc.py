@@ -23,6 +23,7 @@ _SMALL = 1 << 16  # a message of that size is cheap to decode in vain
 _TRAILING = re.compile(r"trailing characters \(byte (\d+)\)")
 _POSITION = re.compile(r"\(byte (\d+)\)")
 _decode = msgspec.json.Decoder().decode
+_scan = msgspec.json.Decoder(msgspec.Raw).decode  # raises the same errors, but builds no objects
 _TLS_FILES = threading.Lock()  # ``ovs`` has one set of files for all connections of a process, and reads them when it opens one
 
 
@@ -77,6 +78,8 @@ class Frames:
 
 def _first(data: memoryview) -> tuple[int, Any]:
     try:
+        if len(data) >= _SMALL:
+            _scan(data)
         return len(data), _decode(data)
     except UnicodeDecodeError as error:
         raise BadMessage(f"text that is no UTF-8: {error}") from None

@@ -20,7 +20,7 @@ from ovnloom.core.kube.resource import Key
 from ovnloom.core.reading.router_ports import RouterPortReads
 
 if TYPE_CHECKING:
-    from ovnloom.core.desired.values import AddressLease
+    from ovnloom.core.desired.values import AddressLease, SubnetAddresses
     from ovnloom.core.ipam.allocator import AddressUsage, Ipam
     from ovnloom.core.kube.kinds import Ip, Node, Pod, Subnet
 
@@ -45,15 +45,17 @@ class AddressReads(RouterPortReads):
         self.reads["addresses", name] = None
         cidr, gateway, vpc = self._ipam.cidr(name), self._ipam.gateway(name), self._ipam.vpc(name)
         if not self._ipam.has(name):  # right after a start the database tells
-            port = self.subnet_ports(subnet)[0]
-            before = previous_addresses(self._replica, name, subnet.metadata.uid, port) if self._replica else None
-            if before is None:
+            if (before := self._in_database(subnet)) is None:
                 return self._as_annotated(subnet)
             cidr, gateway, vpc = before.cidr, before.gateway, before.vpc
         vpc = vpc if vpc not in ("", names.OUTSIDE) else subnet.spec.vpc
         if (cidr, gateway, vpc) == (subnet.spec.cidr_block, subnet.spec.gateway, subnet.spec.vpc):
             return subnet
         return replace(subnet, spec=replace(subnet.spec, cidr_block=cidr, gateway=gateway, vpc=vpc))
+
+    def _in_database(self, subnet: Subnet) -> SubnetAddresses | None:
+        meta, port = subnet.metadata, self.subnet_ports(subnet)[0]
+        return previous_addresses(self._replica, meta.name, meta.uid, port) if self._replica else None
 
     def _as_annotated(self, subnet: Subnet) -> Subnet | None:
         """A Subnet outside OVN has no rows that tell its blocks. If it is invalid after a restart, the annotated ones count."""
@@ -205,7 +207,9 @@ class AddressReads(RouterPortReads):
         if self._ipam is None or self._has_blocks(subnet, cidr):
             return []
         held = [(lease.port, lease.owner, lease.addresses) for lease in self._ipam.leases(subnet)]
-        if not held and IPS.resource in self._caches:  # after a restart
+        if not held and IPS.resource in self._caches and self._cache(IPS).has_any("subnet", subnet):  # after a restart
+            if (obj := self._cache(SUBNETS).get("", subnet)) and (before := self._in_database(obj)) and before.cidr == cidr:
+                return []
             held = [_recorded(ip) for ip in self._cache(IPS).select("subnet", subnet)]
         return held
 

@@ -2,22 +2,28 @@
 
 from __future__ import annotations
 
+import asyncio
 import collections
 import json
 import re
 import shlex
 import shutil
+import ssl
 import time
 from collections.abc import Iterable
 from pathlib import Path
+from typing import Any
 
 from rig import Rig, sh
+from wire import now, process
 
 CHASSIS, TUNNEL = "00000000-0000-4000-8000-000000000001", "172.31.0.2"  # of node1, as Bench.nodes registers it
 DATABASES = {"nb": "OVN_Northbound", "sb": "OVN_Southbound"}
 PORTS, RAFT_OFFSET = {"nb": 16410, "sb": 16420, "relay": 16490}, 5
 MEMBERS, ELECTION_MS = 3, 5000
 INPUTS = re.compile(r"(NB|SB|OVS)_|.*_(waker|notify)$|ofctrl_|postponed_|activated_|mff_")  # engine nodes that count every run
+IDLE_SECONDS, IDLE_CPU = 1.0, 0.02  # OVN has settled when it uses less CPU time than this for so long
+PATIENCE = 1800
 ENGINES = ("northd", "ovn-controller")
 
 
@@ -28,6 +34,19 @@ def constants(script: Path, column: str) -> list[str]:
 
 
 class OvnRig(Rig):
+    """Runs OVN with the options and the allocator of the image that has these *scripts*."""
+
+    def __init__(self, scripts: Path, *places: Any) -> None:
+        super().__init__(*places)
+        self.scripts = scripts
+        self._allocator = "".join(re.findall(r"export (LD_PRELOAD=.*)", (scripts / "keeper.sh").read_text()))
+
+    def database(self, name: str) -> None:
+        self.tool(f"ovsdb-tool create {self.home}/{name}.db /usr/share/ovn/ovn-{name}.ovsschema")
+        self.daemon(name, f"ovsdb-server --remote=p{self.remote(name)} {self.home}/{name}.db")
+        self.tool(f"ovsdb-client -t 60 wait {self.remote(name)} {DATABASES[name]} connected")
+        self.tool(f"ovn-{name}ctl --db={self.remote(name)} init")
+
     def argv(self, line: str) -> list[str]:
         home, root = self.home, self.root
         mounts = f"mkdir -p {root}{home}; mount --bind {home} {root}{home}; mount --bind /dev {root}/dev"
@@ -37,6 +56,7 @@ class OvnRig(Rig):
         return sh(shlex.join(self.argv(line)))
 
     def daemon(self, name: str, line: str) -> None:
+        line = line if name in ("conf", "vswitchd") else f"env {self._allocator} {line}"
         self.spawn(name, self.argv(f"{line} -vconsole:off --log-file={self.home}/{name}.vlog --unixctl={self.home}/{name}.ctl"))
 
     def tls_options(self) -> str:
@@ -46,17 +66,20 @@ class OvnRig(Rig):
         """Returns the remote of the nodes."""
         return self.remote("sb")
 
-    def start_northd(self, scripts: Path) -> None:
-        options = " ".join(constants(scripts / "start-db.sh", "options:"))
+    def start_northd(self) -> None:
+        options = " ".join(constants(self.scripts / "start-db.sh", "options:"))
         options += " options:ignore_chassis_features=true"  # the other chassis announce no features
         self.tool(f"ovn-nbctl --no-leader-only --db=unix:{self.home}/nb.sock set NB_Global . {options}")
         self.daemon("northd", f"ovn-northd {self.tls_options()} --ovnnb-db={self.remote('nb')} --ovnsb-db={self.remote('sb')}")
 
-    def start_node(self, scripts: Path, ports: Iterable[str]) -> None:
+    def start_node(self, ports: Iterable[str]) -> None:
         self.tool(f"ovsdb-tool create {self.home}/conf.db /usr/share/openvswitch/vswitch.ovsschema")
         self.daemon("conf", f"ovsdb-server --remote=punix:{self.home}/db.sock {self.home}/conf.db")
         own = {"system-id": CHASSIS, "hostname": "node1", "ovn-remote": self.serve_nodes(), "ovn-encap-ip": TUNNEL}
-        ids = [*(f"external_ids:{key}={value}" for key, value in own.items()), *constants(scripts / "start-ovs.sh", "external_ids:ovn-")]
+        ids = [
+            *(f"external_ids:{key}={value}" for key, value in own.items()),
+            *constants(self.scripts / "start-ovs.sh", "external_ids:ovn-"),
+        ]
         commands = ["init", f"set Open_vSwitch . {' '.join(ids)}", "add-br br-int", "set Bridge br-int fail_mode=secure"]
         commands += (f"add-port br-int {port} -- set Interface {port} type=dummy external_ids:iface-id={port}" for port in ports)
         self.tool(f"ovs-vsctl --retry -t 60 --no-wait {' -- '.join(commands)}")
@@ -71,6 +94,21 @@ class OvnRig(Rig):
         if ended := [name for name in self.daemons() if self.processes[name].poll() is not None]:
             raise RuntimeError(f"{', '.join(ended)} ended: see the logs")
         return {name: time.clock_gettime(~self.pid(name) << 3 | 2) for name in self.daemons()}
+
+    async def settled(self, seconds: float = IDLE_SECONDS) -> None:
+        began = since = now()
+        before = self.cpu()
+        while now() - since < seconds:
+            await asyncio.sleep(0.1)
+            used = self.cpu()
+            # an idle ovs-vswitchd polls its ports
+            if any(used[name] - before[name] > IDLE_CPU * seconds * (20 if name == "vswitchd" else 1) for name in used):
+                since, before = now(), used
+            if now() - began > PATIENCE:
+                raise TimeoutError("OVN does not settle")
+
+    def memory(self, which: str = "rss_mb") -> dict[str, int]:
+        return {name: round(process(self.pid(name))[which]) for name in self.daemons()}
 
     def recomputes(self) -> collections.Counter[str]:
         """By daemon and node of its incremental engine."""
@@ -111,6 +149,19 @@ class RaftRig(OvnRig):
     def serve_nodes(self) -> str:
         self._serve("relay", PORTS["relay"], DATABASES["sb"], {"service-model": "relay", "source": {f"unix:{self.home}/sb.sock": {}}})
         return f"ssl:127.0.0.1:{PORTS['relay']}"
+
+    async def read_relay(self, tables: Iterable[str]) -> None:
+        """Receives every change as a node does, and discards it."""
+        context = ssl.create_default_context(cafile=f"{self.tls}/cacert")
+        context.check_hostname = False
+        context.load_cert_chain(f"{self.tls}/cert", f"{self.tls}/key")
+        reader, writer = await asyncio.open_connection("127.0.0.1", PORTS["relay"], ssl=context)
+        changes = {table: [{"select": {"initial": False}}] for table in tables}
+        writer.write(json.dumps({"id": 0, "method": "monitor_cond", "params": [DATABASES["sb"], "all", changes]}).encode())
+        while received := await reader.read(1 << 20):
+            if b'"echo"' in received:
+                writer.write(b'{"id": "echo", "result": [], "error": null}')
+        raise ConnectionError("the relay has closed the connection")
 
     def _serve(self, name: str, port: int, database: str, settings: dict[str, object]) -> None:
         remotes = {f"punix:{self.home}/{name}.sock": {}, f"pssl:{port}:127.0.0.1": {"inactivity-probe": 60000}}

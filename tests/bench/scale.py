@@ -133,6 +133,7 @@ async def large(b: Bench, a: argparse.Namespace) -> None:
         keys = {i: f"b{i % a.subnets}/p{i}" for i in range(first, min(first + BURST, a.pods - len(burst)))}
         await gather(32, (functools.partial(b.create, key, None, i) for i, key in keys.items()))
         await b.routed([*keys.values()])
+        print(f"{first + len(keys)} Pods", b.usage()["controller"], flush=True)
     running = asyncio.create_task(b.burst("burst", burst))
     while not (await asyncio.wait([running], timeout=1))[0]:
         singles.append(f"b1/single{len(singles)}")
@@ -141,17 +142,22 @@ async def large(b: Bench, a: argparse.Namespace) -> None:
     served = {key: place for place, key in enumerate(sorted(burst, key=lambda key: b.at[key]["routed"]))}
     overtaken = max(served[key] - place for place, key in enumerate(sorted(burst, key=lambda key: b.at[key]["posted"])))
     b.result["burst"] |= {"singles_ms": b.latency(singles)["P3_routed"], "overtaken_by": overtaken}
+    await restart_and_fail_over(b, "b1/failover")
+
+
+async def restart_and_fail_over(b: Bench, probe: str) -> None:
     async with b.counted("restart") as entry:
         b.end_controller()
         began = b.start_controller()
         entry["idle_s"] = round(await idle_since(b) - began, 1)
     b.rig.processes["leader"] = b.rig.processes.pop("controller")
-    b.start_controller()
-    await idle_since(b)
+    b.command = f"env POD_NAME=standby {b.command}"
+    began = b.start_controller()
+    b.result["standby_s"] = round(await idle_since(b) - began, 1)
     b.rig.processes["leader"].terminate()
-    await b.create("b1/failover")
-    await b.routed(["b1/failover"])
-    b.result["failover_s"] = round(b.at["b1/failover"]["routed"] - b.at["b1/failover"]["post"], 1)
+    await b.create(probe)
+    await b.routed([probe])
+    b.result["failover_s"] = round(b.at[probe]["routed"] - b.at[probe]["post"], 1)
 
 
 async def idle_since(b: Bench) -> float:

@@ -22,13 +22,12 @@ from typing import Any
 
 import bench
 from bench import Bench, gather
-from ovn_rig import DATABASES, OvnRig, RaftRig
+from ovn_rig import DATABASES, PATIENCE, OvnRig, RaftRig
 from scale import POLICIES, network_policy
-from wire import Ovsdb, now, process, quantiles
+from wire import Ovsdb, now, quantiles
 
-IDLE_SECONDS, IDLE_CPU = 1.0, 0.02  # OVN has settled when it uses less CPU time than this for so long
-PATIENCE = 1800
 LOCAL_SHARE = 20  # under churn, one Pod of so many is on node1, where its flows can be seen
+READERS = 100
 NODE_EVERY = 60  # seconds
 
 
@@ -121,8 +120,8 @@ class Nodes:
         if claims:
             self.sb.send({"id": "claim", "method": "transact", "params": [DATABASES["sb"], *claims]})
 
-    async def start_switch(self, scripts: Path) -> None:
-        self.rig.start_node(scripts, ["node-node1", *(port for port, node in self.node_of.items() if node == 0)])
+    async def start_switch(self) -> None:
+        self.rig.start_node(["node-node1", *(port for port, node in self.node_of.items() if node == 0)])
         self.conf = await Ovsdb().connect(f"{self.rig.home}/db.sock")
         self.conf.listener = self._note_installed
         await self.conf.call("monitor_cond", "Open_vSwitch", "installed", {"Interface": [{"columns": ["name", "external_ids"]}]})
@@ -163,34 +162,19 @@ class Scenario:
         self.b.result[label] = figures
         print(label, figures, file=sys.stderr, flush=True)
 
-    async def settled(self, seconds: float = IDLE_SECONDS) -> None:
-        began = since = now()
-        before = self.rig.cpu()
-        while now() - since < seconds:
-            await asyncio.sleep(0.1)
-            used = self.rig.cpu()
-            # an idle ovs-vswitchd polls its ports
-            if any(used[name] - before[name] > IDLE_CPU * seconds * (20 if name == "vswitchd" else 1) for name in used):
-                since, before = now(), used
-            if now() - began > PATIENCE:
-                raise TimeoutError("OVN does not settle")
-
     async def start(self) -> None:
         await self.b.boot(self.a.nodes, self.a.subnets)
         await self.workload.fill()
-        await self.settled(3)
-        self.rig.start_northd(self.a.scripts)
+        await self.rig.settled(3)
+        self.rig.start_northd()
         await self.nodes.claim_ports()
-        await self.settled(3)
-        await self.nodes.start_switch(self.a.scripts)
-        await self.settled(3)
+        await self.rig.settled(3)
+        await self.nodes.start_switch()
+        await self.rig.settled(3)
         await self.pod("first", 0, 0)
-        await self.settled()
-        self.report("start", {"cpu_ms": {name: round(1000 * used) for name, used in self.rig.cpu().items()}, "rss_mb": self.memory()})
+        await self.rig.settled()
+        self.report("start", {"cpu_ms": {name: round(1000 * used) for name, used in self.rig.cpu().items()}, "rss_mb": self.rig.memory()})
         self.report("flows", {"logical": await self.nodes.sb.count(DATABASES["sb"], "Logical_Flow"), "openflow": self.rig.openflow_count()})
-
-    def memory(self, which: str = "rss_mb") -> dict[str, int]:
-        return {name: round(process(self.rig.pid(name))[which]) for name in self.rig.daemons()}
 
     async def pod(self, name: str, app: int, node: int) -> str:
         began, key = now(), await self.workload.pod(name, app, node)
@@ -208,7 +192,7 @@ class Scenario:
         for number in range(self.a.rounds):
             before = self.rig.cpu()
             await change(number)
-            await self.settled()
+            await self.rig.settled()
             rounds.append({name: used - before[name] for name, used in self.rig.cpu().items()})
         figures = {
             "cpu_ms": {name: round(1000 * statistics.median(used[name] for used in rounds)) for name in rounds[0]},
@@ -241,14 +225,14 @@ class Scenario:
             for i in range(a.rate * a.churn):
                 await asyncio.sleep(began + i / a.rate - now())
                 node = chance.randrange(1, a.nodes) if i % LOCAL_SHARE else 0
-                group.create_task(replace(f"c{int(nodes_join)}-{i}", i % a.services, node))
+                group.create_task(replace(f"{label.replace(' ', '-')}-{i}", i % a.services, node))
                 if nodes_join and i % (a.rate * NODE_EVERY) == a.rate * (min(a.churn, NODE_EVERY) // 2):
                     group.create_task(self.b.nodes(self.b.node_count + 1))
         load = {name: round(100 * (used - before[name]) / (now() - began)) for name, used in self.rig.cpu().items()}
         self.report(
             label, {"installed_ms": quantiles(self.latencies), "cpu_percent": load, "recomputes": dict(self.rig.recomputes() - counted)}
         )
-        await self.settled()
+        await self.rig.settled()
 
 
 async def whole(b: Bench, a: argparse.Namespace) -> None:
@@ -258,7 +242,15 @@ async def whole(b: Bench, a: argparse.Namespace) -> None:
     if a.churn:
         await scenario.churn("churn", nodes_join=False)
         await scenario.churn("churn while nodes join", nodes_join=True)
-    scenario.report("peak", {"rss_mb": scenario.memory("peak_mb")})
+    if a.churn and a.raft:
+        tables = (await scenario.nodes.sb.call("get_schema", DATABASES["sb"]))["tables"]
+        async with asyncio.TaskGroup() as group:
+            readers = [group.create_task(b.rig.read_relay(tables)) for _ in range(READERS)]
+            await b.rig.settled()
+            await scenario.churn(f"churn with {READERS} more nodes on the relay", nodes_join=False)
+            for reader in readers:
+                reader.cancel()
+    scenario.report("peak", {"rss_mb": b.rig.memory("peak_mb")})
 
 
 def main() -> None:
@@ -275,7 +267,7 @@ def main() -> None:
     p.add_argument("--raft", action="store_true", help="Raft, TLS and a relay")
     args = p.parse_args(namespace=argparse.Namespace(scenario="whole", rest=0, load=os.getloadavg()))
     bench.SCENARIOS["whole"] = whole
-    result = asyncio.run(bench.run(args, RaftRig if args.raft else OvnRig))
+    result = asyncio.run(bench.run(args, partial(RaftRig if args.raft else OvnRig, args.scripts)))
     Path(args.out).write_text(json.dumps(result, indent=1, default=str))
 
 
