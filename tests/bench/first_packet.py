@@ -117,14 +117,14 @@ async def main() -> None:
     parser.add_argument("--burst", type=int, default=110)
     chosen = parser.parse_args()
     timeline = Timeline(Cluster(running(chosen.name)))
-    timeline.cluster.create(namespace_spec(NAMESPACE))
+    await asyncio.to_thread(timeline.cluster.create, namespace_spec(NAMESPACE))
     try:
         async with asyncio.TaskGroup() as group:
             observing = group.create_task(timeline.observe())
             await asyncio.to_thread(scenario, timeline, chosen.singles, chosen.burst)
             observing.cancel()
     finally:
-        timeline.cluster.delete("namespace", NAMESPACE)
+        await asyncio.to_thread(timeline.cluster.delete, "namespace", NAMESPACE)
 
 
 if __name__ == "__main__":

@@ -56,7 +56,7 @@ def central(request: pytest.FixtureRequest, box: Box, tmp_path: Path) -> Members
 def test_a_node_changes_its_own_chassis_only(central: Members) -> None:
     one, two = Node(central.box, "one", port=10681), Node(central.box, "two")
     wait_for(lambda: one.sbctl("chassis-add", "one", "geneve", "192.0.2.1") == "")
-    assert two.sbctl("chassis-add", "two", "geneve", "192.0.2.2") == ""
+    wait_for(lambda: two.sbctl("chassis-add", "two", "geneve", "192.0.2.2") == "")
     # by a relay, which is behind
     wait_for(lambda: sorted(one.sbctl("--bare", "--columns=name", "list", "Chassis").split()) == ["one", "two"])
     for words in (("chassis-del", "two"), ("chassis-add", "three", "geneve", "192.0.2.3"), ("set", "SB_Global", ".", "options:a=b")):

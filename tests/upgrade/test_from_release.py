@@ -37,6 +37,7 @@ def cluster(release: Release, tmp_path_factory: pytest.TempPathFactory) -> Itera
 def dns(scene: Scene) -> Iterator[None]:
     scene.cluster.create(custom("VpcDns", OVN, vpc=OVN, subnet=f"{OVN}-pods", replicas=1))
     scene.cluster.wait("condition=Ready", f"vpc-dnses/{OVN}")
+    scene.cluster.wait("condition=Available", f"deployment/vpc-dns-{OVN}", namespace=SYSTEM)  # 0.1 says Ready too early
     yield
     scene.cluster.delete("vpc-dnses", OVN)
 
@@ -72,8 +73,8 @@ def switch_to(scene: Scene, tag: str, *helm: str, connected: tuple[str, ...] = (
 @pytest.mark.usefixtures("dns")
 def test_upgrade(scene: Scene) -> None:
     before = templates(scene.cluster)
+    assert len(before) == 3, list(before)
     switch_to(scene, "dev", *UPGRADE)
-    assert len(before) == 3
     assert templates(scene.cluster) == before, "a change of a template replaces the Pods"
 
 

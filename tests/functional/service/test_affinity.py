@@ -42,12 +42,12 @@ class Clients:
     def address(self, name: str) -> str:
         return self.bridge.address(name).split(",")[self.family == 6]
 
-    def ask(self) -> dict[int, str]:
+    def ask(self, seconds: float = 60) -> dict[int, str]:
         """Which endpoint each client meets with a connection of its own."""
         self.port += 1
         before = {name: len(self._sent(name)) for name in ENDPOINTS}
         self.bridge.ovn.appctl("vswitchd", "netdev-dummy/receive", "p0", *map(self.packet, CLIENTS))
-        until, found = time.monotonic() + 60, dict[int, str]()
+        until, found = time.monotonic() + seconds, dict[int, str]()
         while len(found) < len(CLIENTS) and time.monotonic() < until:
             for name in ENDPOINTS:
                 news = self._sent(name)[before[name] :]

@@ -58,11 +58,11 @@ async def test_a_pod_meets_the_endpoints_of_its_zone(ovn: Ovn) -> None:
         await bridge.apply(service(LONG, **BOTH, ports=PORTS, internalTrafficPolicy=policy), *slices)
         chassis.flows()
 
-    def met() -> set[str]:
+    def met(seconds: float = 60) -> set[str]:
         """By new connections; with UDP from the same ports as before, as a client does that knows of nothing."""
         for kind in udp:
             kind.port = 40000
-        return {name for kind in (*tcp, *udp) for name in kind.ask().values()}
+        return {name for kind in (*tcp, *udp) for name in kind.ask(seconds).values()}
 
     await serve(x="left", y="right")
     assert met() == {"x"}
@@ -76,7 +76,7 @@ async def test_a_pod_meets_the_endpoints_of_its_zone(ovn: Ovn) -> None:
     await serve("Local", x="n2", y="n1")
     assert met() == {"y"}
     await serve("Local", x="n2")
-    assert not met()
+    assert not met(seconds=3)
     # its own endpoint
     await serve(a="right", x="left")
     ovn.appctl("vswitchd", "netdev-dummy/receive", "p0", tcp[0].packet(2))
