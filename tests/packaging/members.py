@@ -115,7 +115,8 @@ class Members:
         return int(wait_for(found))
 
     def kill(self, number: int, daemon: str) -> str:
-        pid = self.box.run("cat", f"/tmp/run{number}/{daemon}.pid")
+        # a readiness probe may just have restarted ovn-northd
+        pid = wait_for(lambda: self.box.run("cat", f"/tmp/run{number}/{daemon}.pid", check=False))
         self.box.run("kill", "-KILL", pid)
         return pid
 
