@@ -87,7 +87,7 @@ def _first(data: memoryview) -> tuple[int, Any]:
         text = str(error)
     if match := _TRAILING.search(text):
         length = int(match[1]) - 1  # counted from 1
-        return length, _decode(data[:length])
+        return _first(data[:length])
     if text == "Input data was truncated" or ((match := _POSITION.search(text)) and int(match[1]) >= len(data)):
         return 0, None  # a number cut in two counts as malformed where the input ends
     raise BadMessage(text)

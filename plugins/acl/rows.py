@@ -98,6 +98,11 @@ def track_connections(group: str, tier: int, priority: int) -> Row:
     return acl(group, direction, tier, priority, f"{direction.side} == @{group} && ip4 && ip6", "allow-related", "")
 
 
+def from_itself() -> Iterator[str]:
+    """The older form of ``HAIRPINNED``."""
+    yield HAIRPINNED
+
+
 def _rule(direction: Direction, policy: NetworkPolicy, rule: Rule, view: View, vpc: str) -> Iterator[tuple[str, str]]:
     """The family, ``ip`` for both, and the match."""
     ports = matches.ports(rule.ports, view, vpc, policy.networks)

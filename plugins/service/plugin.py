@@ -56,7 +56,11 @@ class ServicePlugin(Plugin):
     name, requires, if_unsupported = "service", ("vpc", "subnet"), FIELDS
     supported_fields = ("Vip.spec.attachSubnets", "Subnet.spec.enableExternalLBAddress")
     cluster_object, config_class = True, ServiceConfig
-    config: ServiceConfig
+
+    @property
+    def _hairpin_from_vip(self) -> bool:
+        """Code for 0.2.0 may construct the plugin with plain ``Settings``."""
+        return isinstance(self.config, ServiceConfig) and self.config.hairpin_from_vip
 
     @hookimpl
     def resource_kinds(self) -> Iterable[Kind[Object]]:
@@ -113,7 +117,7 @@ class ServicePlugin(Plugin):
                     view.warn(message, NOT_ALLOWED)
                 allowed = partial(permitted.external, view=view, cluster=self.cluster)
                 for balancer in balancing.service_balancers(obj, found, vpc, view, allowed, by_nodes=vpc == self.cluster.router):
-                    yield from rows.balancer_rows(balancer, vpc, view, hairpin_from_vip=self.config.hairpin_from_vip)
+                    yield from rows.balancer_rows(balancer, vpc, view, hairpin_from_vip=self._hairpin_from_vip)
                 if lease := balancing.external_lease(obj, view):
                     yield from outside.contributions(obj, lease, found, vpc, view, self.cluster.node_switch)
                 else:
@@ -198,7 +202,7 @@ class ServicePlugin(Plugin):
         yield from (ip_object(lease, pod=rule.service[1], namespace=rule.service[0], node="", pod_type="Vip") for lease in leases.values())
         yield from map(rows.health_check_replies, leases)
         for balancer in rows.rule_balancers(rule, found, vpc, leases):
-            yield from rows.balancer_rows(balancer, vpc, view, hairpin_from_vip=self.config.hairpin_from_vip)
+            yield from rows.balancer_rows(balancer, vpc, view, hairpin_from_vip=self._hairpin_from_vip)
 
     def _checked(self, rule: SwitchLbRule, view: View) -> Sequence[str]:
         """Subnets with backends whose health is watched: each asks from an address of its own. IPv4 only, as in Kube-OVN."""

@@ -102,7 +102,7 @@ def scenario(timeline: Timeline, singles: int, burst: int) -> None:
         receiver.next_line()
         for label, groups in (("one by one", [[f"one-{i}"] for i in range(singles)]), ("at once", [[f"all-{i}" for i in range(burst)]])):
             for names in groups:
-                time.sleep(2)
+                time.sleep(2)  # not measured: the node finishes with the last Pod
                 timeline.start(names, server.addresses["4"], receiver)
             print(label)
             timeline.report([name for names in groups for name in names])

@@ -65,7 +65,7 @@ def test_a_leader_without_the_database_hands_over(cluster: Cluster, watch: Watch
     first, second = two(cluster, watch, side)
     loop.call(second.reach_database(False))
     loop.call(first.reach_database(False))
-    time.sleep(7)
+    time.sleep(7)  # longer than an offer and a request take; that nothing happens has no event
     assert not first.said("a standby is"), "the standby could do no better"
     loop.call(second.reach_database(True))
     next_pod(cluster, watch, "late", time.monotonic(), second)
