@@ -116,7 +116,7 @@ cni_conf:
 ## The parts
 ovn-central:
   extraRelays: 0  # more OVSDB relays for the nodes on each master, at most 16. Each can use one more core (docs/performance.md#relays)
-  requests: {cpu: 300m, memory: 200Mi}  # as in Kubernetes, for each Pod
+  requests: {cpu: 300m, memory: 350Mi}  # as in Kubernetes, for each Pod
   limits: {memory: 4Gi}  # as in Kubernetes, for each Pod
   logLevel: info  # for all its programs, including OVN and Open vSwitch
 ovs-ovn:

@@ -117,10 +117,8 @@ class Sockets:
 
     async def _relay(self) -> Daemon | None:
         """Its sign of life is that it tells its version: it has no state of its own."""
-        if not (self._run / "nodes.json").exists():
-            return None
-        answer = await self._daemon("nodes", "version")
-        return answer if answer.fault else Daemon(status="relay")
+        answers = await asyncio.gather(*(self._daemon(file.stem, "version") for file in self._run.glob("nodes*.json")))
+        return next((answer for answer in answers if answer.fault), Daemon(status="relay")) if answers else None
 
     def _sizes(self) -> dict[str, int]:
         sizes = {}

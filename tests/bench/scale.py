@@ -146,6 +146,7 @@ async def large(b: Bench, a: argparse.Namespace) -> None:
 
 
 async def restart_and_fail_over(b: Bench, probe: str) -> None:
+    await idle_since(b)  # the status of a Subnet follows its Pods
     async with b.counted("restart") as entry:
         b.end_controller()
         began = b.start_controller()
