@@ -3,16 +3,18 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Awaitable, Callable
+from collections.abc import Awaitable, Callable, Collection
 from contextlib import closing
+from functools import partial
 from pathlib import Path
 
 import structlog
 
-from ovnloom.agent import openflow
 from ovnloom.agent.ovs import Switch
 from ovnloom.core.desired.host import BRIDGE
 from ovnloom.core.kube import backoff
+from ovnloom.sdk import openflow
+from ovnloom.sdk.flow_monitor import Listener, Pattern, Send, follow
 
 log = structlog.get_logger()
 
@@ -38,6 +40,11 @@ async def stay_connected(switch: Switch, name: str, serve: Callable[[asyncio.Str
         await asyncio.sleep(backoff.delay(failures, first=0.2, most=_LONGEST_PAUSE))
 
 
+async def monitor_flows(switch: Switch, name: str, patterns: Collection[Pattern], listener: Callable[[Send], Listener]) -> None:
+    """Runs until cancelled. Each connection gets a new *listener*. *name* is for the log."""
+    await stay_connected(switch, name, partial(follow, name, patterns, listener))
+
+
 class FlowKeeper:
     """Sends *messages* on each new connection, and whenever a flow that is ``watched`` has been deleted. *name* is for the log."""
 
@@ -59,11 +66,8 @@ class FlowKeeper:
         writer.write(openflow.message(openflow.HELLO) + openflow.hear_of_removed_flows())
         self.write()
         while True:
-            _, kind, length, number = openflow.HEADER.unpack(await reader.readexactly(openflow.HEADER.size))
-            body = await reader.readexactly(length - openflow.HEADER.size)
-            if kind == openflow.ECHO_REQUEST:
-                writer.write(openflow.message(openflow.ECHO_REPLY, body, number))
-            elif kind == openflow.FLOW_REMOVED:
+            kind, body = await openflow.receive(reader, writer)
+            if kind == openflow.FLOW_REMOVED:
                 self.write()
             elif kind == openflow.ERROR:
                 log.error("flows.refused", flows=self._name, error=body[:4].hex())

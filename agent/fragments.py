@@ -11,10 +11,10 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Iterator
 
-from ovnloom.agent import openflow
 from ovnloom.agent.flow_keeper import FlowKeeper
-from ovnloom.agent.openflow import Bits, Flow, Match
 from ovnloom.agent.ovs import Switch
+from ovnloom.sdk import openflow
+from ovnloom.sdk.openflow import Bits, Flow, Match
 
 # The OpenFlow tables of OVN's stages (ovn-northd(8)). Switches and routers share them.
 MATCH_PORTS = {

@@ -15,12 +15,12 @@ from functools import partial
 from ipaddress import IPv6Address
 from typing import NamedTuple
 
-from ovnloom.agent import flow_monitor, openflow
 from ovnloom.agent.announce import advertisement, location
-from ovnloom.agent.flow_keeper import FlowKeeper
-from ovnloom.agent.flow_monitor import ADDED, INITIAL, REMOVED, Pattern, Send, Update
+from ovnloom.agent.flow_keeper import FlowKeeper, monitor_flows
 from ovnloom.agent.frames import ETHERTYPE_IPV6
 from ovnloom.agent.ovs import Switch
+from ovnloom.sdk import openflow
+from ovnloom.sdk.flow_monitor import ADDED, INITIAL, REMOVED, Pattern, Send, Update
 
 LR_IN_ADMISSION, LR_IN_LEARN_NEIGHBOR, LR_IN_IP_INPUT, OUTPUT, LOCAL_OUTPUT = 8, 10, 11, 40, 43  # OpenFlow tables of OVN
 _DELAYS = (1.0, 2.0, 4.0, 8.0)  # seconds, as for OVN's gratuitous ARP. A node that claims a port only for an instant stays silent
@@ -119,4 +119,4 @@ async def run(switch: Switch) -> None:
     """Runs until cancelled."""
     name = "NAT announcements"
     keeper = FlowKeeper(switch, name, lambda: openflow.add(_NOT_LEARNED))
-    await asyncio.gather(keeper.run(), flow_monitor.run(switch, name, _PATTERNS, partial(_Announcer, switch)))
+    await asyncio.gather(keeper.run(), monitor_flows(switch, name, _PATTERNS, partial(_Announcer, switch)))

@@ -12,19 +12,19 @@ from collections.abc import Mapping
 
 import structlog
 
-from ovnloom.agent import openflow, ovs
+from ovnloom.agent import ovs
 from ovnloom.agent.attachment import PublishedAttachment
 from ovnloom.agent.flow_keeper import FlowKeeper
 from ovnloom.agent.ip_object import IpObjects
-from ovnloom.agent.openflow import Flow
 from ovnloom.agent.ovs import Switch
 from ovnloom.core.kube import backoff
 from ovnloom.core.kube.attachments import pod_in_network
 from ovnloom.core.kube.cache import Cache
 from ovnloom.core.kube.kinds import Ip, Pod
 from ovnloom.core.kube.names import DEFAULT_PROVIDER, port_of
-from ovnloom.sdk import tenants
+from ovnloom.sdk import openflow, tenants
 from ovnloom.sdk.names import MAY_ROUTE
+from ovnloom.sdk.openflow import Flow
 
 log = structlog.get_logger()
 

@@ -22,11 +22,11 @@ from collections.abc import Iterator
 from itertools import islice, product
 from typing import NamedTuple
 
-from ovnloom.agent import flow_monitor
-from ovnloom.agent.flow_monitor import ADDED, REMOVED, Pattern, Send, Update
+from ovnloom.agent.flow_keeper import monitor_flows
 from ovnloom.agent.fragments import CHK_LB_HAIRPIN
-from ovnloom.agent.openflow import EXPERIMENTER, Bits, tlv
 from ovnloom.agent.ovs import Switch
+from ovnloom.sdk.flow_monitor import ADDED, REMOVED, Pattern, Send, Update
+from ovnloom.sdk.openflow import EXPERIMENTER, Bits, tlv
 
 # Each deletion walks the datapath's whole table. If more changes at once, a gateway port has moved or the node has joined a Vpc.
 MOST_AT_ONCE = 100
@@ -155,7 +155,7 @@ class _Targets:
 
 async def run(switch: Switch) -> None:
     """Runs until cancelled."""
-    await flow_monitor.run(switch, "stale connections", _PATTERNS, _Targets)
+    await monitor_flows(switch, "stale connections", _PATTERNS, _Targets)
 
 
 def _deletions(gone: Target) -> Iterator[bytes]:

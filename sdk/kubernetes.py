@@ -30,17 +30,23 @@ assert cluster_with(Inventory).run_command(Inventory, "list").split() == ["n1"]
 from ovnloom.core.kube.cache import Cache
 from ovnloom.core.kube.callers import Callers
 from ovnloom.core.kube.client import ApiError, Client
-from ovnloom.core.kube.kinds import NODES, SUBNETS, Node, Subnet
+from ovnloom.core.kube.kinds import IPS, NAMESPACES, NODES, SUBNETS, Ip, Node, Subnet
 from ovnloom.core.kube.reflector import Reflector
-from ovnloom.core.kube.resource import Key, Kind, Object, key_of
+from ovnloom.core.kube.resource import Fields, Key, Kind, Object, key_of
+from ovnloom.sdk.internal.caches import Caches, workload_of
 
 __all__ = [
+    "IPS",
+    "NAMESPACES",
     "NODES",
     "SUBNETS",
     "ApiError",
     "Cache",
+    "Caches",
     "Callers",
     "Client",
+    "Fields",
+    "Ip",
     "Key",
     "Kind",
     "Node",
@@ -48,4 +54,5 @@ __all__ = [
     "Reflector",
     "Subnet",
     "key_of",
+    "workload_of",
 ]

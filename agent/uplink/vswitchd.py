@@ -9,10 +9,10 @@ from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager, suppress
 from pathlib import Path
 
-from ovnloom.agent import openflow
 from ovnloom.agent.ovs import Switch, SwitchError
 from ovnloom.agent.uplink import patience
 from ovnloom.core.ovn import remote
+from ovnloom.sdk import openflow
 
 MAX_AWAY = 10.0  # seconds without ovs-vswitchd or its database, after which it counts as lost
 MAX_SILENT = 30.0  # the same if it is connected and does not answer: it may only be starved

@@ -4,15 +4,17 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Callable
+from contextlib import suppress
 from typing import Any, TypeVar
 
 T = TypeVar("T")
 
 
 class Signal:
-    """Belongs to one event loop."""
+    """Wakes tasks of one event loop when something has ``changed``. ``count`` says how often it has."""
 
     def __init__(self) -> None:
+        self.count = 0
         self._waiters: dict[asyncio.Future[Any], Callable[[], Any]] = {}
         self._listeners: list[Callable[[], None]] = []
 
@@ -21,6 +23,7 @@ class Signal:
         self._listeners.append(listener)
 
     def changed(self) -> None:
+        self.count += 1
         for listener in self._listeners:
             listener()
         for future, predicate in list(self._waiters.items()):
@@ -33,6 +36,12 @@ class Signal:
                 continue
             if answer is not None:
                 future.set_result(answer)
+
+    async def after(self, count: int, seconds: float) -> None:
+        """Waits for a change after the one with this *count*, but at most *seconds*."""
+        with suppress(TimeoutError):
+            async with asyncio.timeout(seconds):
+                await self.wait_until(lambda: self.count != count)
 
     async def wait_until(self, predicate: Callable[[], bool]) -> None:
         """Waits until *predicate* returns ``True``. Its exceptions are raised here."""

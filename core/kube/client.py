@@ -415,6 +415,17 @@ class Client:
                 raise WatchSilent(quiet) from error
             raise (_no_answer(self._access.url, error, begun=True) if open_ else self._unanswered(error)) from error
 
+    async def websocket(self, path: str) -> aiohttp.ClientWebSocketResponse:
+        """Opens a WebSocket, which the caller has to read and close. Raises ``ApiError``."""
+        try:
+            return await self._session().ws_connect(
+                self._access.url + path, headers=self._authorized(), heartbeat=30.0, server_hostname=self._access.server_name
+            )
+        except aiohttp.WSServerHandshakeError as error:
+            raise ApiError(error.status, "", f"{path} is not served to this client now") from None
+        except self._failures as error:
+            raise self._unanswered(error) from error
+
 
 def _no_answer(url: str, error: Exception, *, begun: bool = False) -> ApiError:
     """The error for a request to *url* that was not answered, or only in part (*begun*)."""

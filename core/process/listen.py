@@ -9,6 +9,8 @@ import ssl
 import subprocess
 import tempfile
 from collections.abc import AsyncIterator, Sequence
+from functools import partial
+from pathlib import Path
 
 from aiohttp import web
 
@@ -78,6 +80,10 @@ async def _accept(listener: socket.socket, server: web.Server, tls: ssl.SSLConte
     loop = asyncio.get_running_loop()
     opening: set[asyncio.Task[None]] = set()
     peers: dict[socket.socket, str] = {}  # the server's transports cannot be asked: those of TLS raise while they close
+
+    def forget(connection: socket.socket, _: object) -> None:
+        peers.pop(connection, None)
+
     while True:
         try:
             connection, peer = await loop.sock_accept(listener)
@@ -93,6 +99,8 @@ async def _accept(listener: socket.socket, server: web.Server, tls: ssl.SSLConte
         task = asyncio.create_task(_open(connection, server, tls))
         opening.add(task)
         task.add_done_callback(opening.discard)
+        if tls and tls.verify_mode is ssl.CERT_REQUIRED:  # who has shown a certificate does not count
+            task.add_done_callback(partial(forget, connection))
 
 
 async def _open(connection: socket.socket, server: web.Server, tls: ssl.SSLContext | None) -> None:
@@ -115,13 +123,14 @@ def is_local(address: str) -> bool:
 
 async def own_certificate() -> ssl.SSLContext:
     """A context with a new self-signed certificate, for callers that do not verify it. Raises ``OSError`` and ``CalledProcessError``."""
-    return await asyncio.to_thread(_self_signed)
+    return (await asyncio.to_thread(self_signed, "ovnloom"))[0]
 
 
-def _self_signed() -> ssl.SSLContext:
+def self_signed(host: str) -> tuple[ssl.SSLContext, bytes]:
+    """A context with a new certificate for *host*, and that certificate."""
     context = ssl.create_default_context(ssl.Purpose.CLIENT_AUTH)
     with tempfile.TemporaryDirectory() as folder:
         words = ("openssl", "req", "-x509", *NEW_KEY, "-days", "3650", "-subj", "/CN=ovnloom", "-out", "tls.crt", "-keyout", "tls.key")
-        subprocess.run(words, cwd=folder, check=True, capture_output=True)
+        subprocess.run((*words, "-addext", f"subjectAltName=DNS:{host}"), cwd=folder, check=True, capture_output=True)
         context.load_cert_chain(f"{folder}/tls.crt", f"{folder}/tls.key")
-    return context
+        return context, Path(folder, "tls.crt").read_bytes()

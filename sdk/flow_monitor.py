@@ -5,14 +5,14 @@ from __future__ import annotations
 import asyncio
 import struct
 from collections.abc import Callable, Collection, Iterator, Sequence
-from functools import partial
 from typing import NamedTuple, Protocol
 
 import structlog
 
-from ovnloom.agent import openflow
-from ovnloom.agent.flow_keeper import stay_connected
-from ovnloom.agent.ovs import Switch
+from ovnloom.sdk import openflow
+from ovnloom.sdk.openflow import Field
+
+__all__ = ["REMOVED", "Listener", "Pattern", "Send", "Update", "follow"]
 
 log = structlog.get_logger()
 
@@ -22,18 +22,12 @@ Send = Callable[[int, bytes], None]  # takes the type of a message, and its body
 
 
 class Pattern(NamedTuple):
-    """The flows that have at least *match*, in *table* or in any."""
+    """The flows that have at least *match*, in *table* or in any. With *out_port*, only those that send there."""
 
     match: openflow.Match
     instructions: bool = True
     table: int = 0xFF
-
-
-class Field(NamedTuple):
-    group: int
-    number: int
-    value: bytes
-    masked: bool
+    out_port: int = 0xFFFFFFFF
 
 
 class Update(NamedTuple):
@@ -43,6 +37,20 @@ class Update(NamedTuple):
     flow: bytes
     fields: Sequence[Field]
     instructions: bytes
+    cookie: int = 0
+
+    @property
+    def table(self) -> int:
+        return self.flow[0]
+
+    @property
+    def priority(self) -> int:
+        return int.from_bytes(self.flow[1:3], "big")
+
+    def with_actions(self, actions: bytes) -> bytes:
+        """The body of a ``FLOW_MOD`` that gives the flow these *actions*. It does nothing if the flow is gone or has another cookie."""
+        match = self.flow[3:]
+        return openflow.modification(openflow.Flow(self.cookie, self.priority, {}, actions, self.table), match + bytes(-len(match) % 8))
 
     def exact(self, *names: str) -> bytes:
         """The value of whichever of these fields the flow matches without a mask; empty if there is none."""
@@ -51,39 +59,36 @@ class Update(NamedTuple):
 
 
 class Listener(Protocol):
+    """Gets each flow that exists at the start, and then each change."""
+
     def update(self, update: Update) -> None: ...
 
     def settled(self) -> None:
         """The switch has reported a whole change, which may remove and add one flow."""
 
 
-async def run(switch: Switch, name: str, patterns: Collection[Pattern], listener: Callable[[Send], Listener]) -> None:
-    """Runs until cancelled. Each connection gets a new *listener*. *name* is for the log."""
-    await stay_connected(switch, name, partial(_follow, name, patterns, listener))
-
-
-async def _follow(
+async def follow(
     name: str,
     patterns: Collection[Pattern],
     new_listener: Callable[[Send], Listener],
     reader: asyncio.StreamReader,
     writer: asyncio.StreamWriter,
 ) -> None:
-    """A change is complete when the switch has answered an echo, unless it holds back additions."""
+    """Serves one connection to a bridge until it fails. *name* is for the log.
 
-    def send(kind: int, body: bytes, number: int = 0) -> None:
+    A change is complete when the switch has answered an echo, unless it holds back additions.
+    """
+
+    def send(kind: int, body: bytes) -> None:
         if not writer.is_closing():
-            writer.write(openflow.HEADER.pack(_VERSION, kind, openflow.HEADER.size + len(body), number) + body)
+            writer.write(openflow.HEADER.pack(_VERSION, kind, openflow.HEADER.size + len(body), 0) + body)
 
     listener, awaits_echo, paused = new_listener(send), False, False
     send(openflow.HELLO, b"")
     send(_MULTIPART_REQUEST, _request(patterns))
     while True:
-        _, kind, length, number = openflow.HEADER.unpack(await reader.readexactly(openflow.HEADER.size))
-        body = await reader.readexactly(length - openflow.HEADER.size)
-        if kind == openflow.ECHO_REQUEST:
-            send(openflow.ECHO_REPLY, body, number)
-        elif kind == openflow.ERROR:
+        kind, body = await openflow.receive(reader, writer)
+        if kind == openflow.ERROR:
             log.error("flow_monitor.refused", monitor=name, error=body[:4].hex())
         elif kind == _MULTIPART_REPLY:
             for update in _updates(body[8:]):
@@ -105,7 +110,9 @@ def _request(patterns: Collection[Pattern]) -> bytes:
     request = struct.pack("!HH4x", _FLOW_MONITOR, 0)
     for number, pattern in enumerate(patterns, 1):
         flags = everything if pattern.instructions else without_instructions
-        request += struct.pack("!IIIHBB", number, anywhere, anywhere, flags, pattern.table, 0) + openflow.encoded_match(pattern.match)
+        request += struct.pack("!IIIHBB", number, pattern.out_port, anywhere, flags, pattern.table, 0) + openflow.encoded_match(
+            pattern.match
+        )
     return request
 
 
@@ -114,11 +121,5 @@ def _updates(data: bytes) -> Iterator[Update]:
         length, event = struct.unpack_from("!HH", data)
         update, data = data[:length], data[length:]
         end = 24 + int.from_bytes(update[26:28], "big")  # of the match
-        yield Update(event, update[4:5] + update[10:12] + update[24:end], list(_fields(update[28:end])), update[end:])
-
-
-def _fields(match: bytes) -> Iterator[Field]:
-    while match:
-        group, field, size = struct.unpack_from("!HBB", match)
-        yield Field(group, field >> 1, match[4 : 4 + (size >> (field & 1))], bool(field & 1))
-        match = match[4 + size :]
+        flow, cookie = update[4:5] + update[10:12] + update[24:end], int.from_bytes(update[16:24], "big")
+        yield Update(event, flow, list(openflow.fields(update[28:end])), update[end + -end % 8 :], cookie)
