@@ -6,7 +6,7 @@ from collections.abc import Sequence
 from functools import partial
 from pathlib import Path
 
-from ovnloom.sandbox import golang, host, images, product, roots, store, supply
+from ovnloom.sandbox import golang, host, images, product, roots, store, supply, web
 from ovnloom.sandbox.paths import Cache
 from ovnloom.sandbox.plan import Plan
 from ovnloom.sandbox.progress import Board, Step, run_steps
@@ -48,8 +48,9 @@ def build_base(cache: Cache, board: Board, *, install: bool, origin: Origin = "p
         run_steps(board, base_steps(cache, origin=origin), AT_ONCE)
 
 
-def build_for_tests(cache: Cache, board: Board) -> None:
-    """What tests need beside a cluster: routers of the outside."""
+def build_for_tests(cache: Cache, board: Board, *, install: bool) -> None:
+    """What tests need beside a cluster: routers of the outside, and a browser."""
+    host.require(board, install=install, more={"chromium": "chromium", **web.PROGRAMS})
     with cache.lock("build"):
         run_steps(board, root_steps(cache, [roots.routers_root()]))
 

@@ -94,7 +94,7 @@ def prepare(plan: Plan, board: Board, kind: Kind, *, install: bool) -> Plan:
     """Makes what *kind* needs, and no more. Returns the cluster as it runs."""
     if kind != "fast":
         build.build_base(plan.cache, board, install=install)
-        build.build_for_tests(plan.cache, board)
+        build.build_for_tests(plan.cache, board, install=install)
     if kind in ("e2e", "all"):
         saved = load_plan(plan.cache, plan.name)
         if saved and saved[1].get("bare") == "no":
@@ -161,7 +161,7 @@ def second_attempt(plan: Plan, part: Part, board: Board) -> int:
 def run_all(plan: Plan, board: Board, *, install: bool) -> dict[str, int]:
     """Every test; the exit code of each part. A cluster needs processors even when nobody uses it, so it comes last."""
     build.build_all(plan, board, install=install)
-    build.build_for_tests(plan.cache, board)
+    build.build_for_tests(plan.cache, board, install=install)
     build.build_suite(plan.cache, board)
     build_disk(GuestDisk(plan.cache, "debian13"), board, install=install)  # a test without a cluster boots its kernel too
     codes = {WITHOUT_CLUSTER.name: run_pytest(plan, first_attempt(plan, WITHOUT_CLUSTER))}

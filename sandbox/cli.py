@@ -12,7 +12,7 @@ from typing import Annotated, Literal, NoReturn
 import typer
 
 from ovnloom.cni.build import TARGETS
-from ovnloom.sandbox import bed, build, checks, cluster, datacentre, release, scale_page, teardown
+from ovnloom.sandbox import bed, build, checks, cluster, datacentre, release, scale_page, teardown, web
 from ovnloom.sandbox import bench as bench_run
 from ovnloom.sandbox import conformance as conformance_suite
 from ovnloom.sandbox import dev as dev_loop
@@ -23,7 +23,7 @@ from ovnloom.sandbox import whole as bench_whole
 from ovnloom.sandbox.command import CommandFailed
 from ovnloom.sandbox.container import Machine
 from ovnloom.sandbox.download import NotPublished
-from ovnloom.sandbox.host import NotReady
+from ovnloom.sandbox.host import NotReady, require
 from ovnloom.sandbox.paths import default_cache
 from ovnloom.sandbox.plan import GATEWAY, OUTSIDE, VLANS, BadPlan, Kernel, Options, Plan, Proxy, Stack, load_plan, make_plan
 from ovnloom.sandbox.progress import Board
@@ -138,6 +138,14 @@ def build_command(
     board.say("everything is built")
 
 
+@app.command(name="web")
+def web_command() -> None:
+    """Checks the types of plugins/page/web, and builds its script into plugins/page/static."""
+    require(Board(), install=True, more=web.PROGRAMS)
+    for name, text in web.built(default_cache()).items():
+        (web.STATIC / name).write_text(text)
+
+
 @app.command(name="release")
 def release_command(
     output: Annotated[Path, typer.Option(help="An empty folder for the files.")] = Path("dist"),
@@ -159,7 +167,11 @@ def kubectl(context: typer.Context) -> None:
 @app.command(context_settings=PASS_ON)
 def ko() -> None:
     """`kubectl ko` against the cluster $OVNLOOM_BED, as a user's machine runs it."""
-    run_beside(cluster.ko_command, words_after("ko"))
+    words = words_after("ko")
+    if "page" in words and not asks_for_help(words):  # the browser is not in the cluster's network
+        plan = running(DEFAULT_NAME)
+        os.execvp("env", cluster.ko_command(plan, f"--kubeconfig={cluster.relayed_kubeconfig(plan)}", *words))
+    run_beside(cluster.ko_command, words)
 
 
 def run_beside(command: Callable[..., list[str]], words: list[str]) -> NoReturn:
@@ -321,7 +333,7 @@ def whole(
     crds: Annotated[Path | None, typer.Option(exists=True, dir_okay=False, help="The CRDs of that controller.")] = None,
     raft: Annotated[bool, typer.Option("--raft", help="Three members for each database, TLS, and a relay for the node.")] = False,
     rounds: Annotated[int, typer.Option(min=1, max=10, help="How often each single change is made.")] = 3,
-    churn: Annotated[int, typer.Option(min=0, help="Seconds of rolling updates with 20 new Pods a second.")] = 60,
+    churn: Annotated[int, typer.Option(min=0, help="Seconds of rolling updates with 20 new Pods a second; 0: none.")] = 60,
 ) -> None:
     """What a change costs on its whole way: the controller, the databases, ovn-northd and the switch of one node."""
     if not set(sizes.split(",")) <= set(map(str, bench_whole.SIZES)):

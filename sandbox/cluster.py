@@ -5,13 +5,17 @@ from __future__ import annotations
 import json
 import os
 import shutil
+import socket
+import subprocess
+import sys
 from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 from string import Template
+from urllib.parse import urlsplit
 
 from ovnloom.sandbox import container, datacentre, machines, network, pki, settings, store
-from ovnloom.sandbox.command import CommandFailed, run, start, succeeds
+from ovnloom.sandbox.command import MORTAL, CommandFailed, run, start, succeeds
 from ovnloom.sandbox.container import Machine
 from ovnloom.sandbox.paths import CHECKOUT, HERE
 from ovnloom.sandbox.plan import Plan, host_slowness
@@ -46,6 +50,19 @@ def kubectl_argv(plan: Plan, *arguments: str) -> list[str]:
 def ko_argv(plan: Plan, *arguments: str) -> list[str]:
     """``kubectl ko``, the same way."""
     return in_lan(plan, *ko_command(plan, *arguments))
+
+
+def relayed_kubeconfig(plan: Plan) -> Path:
+    """A kubeconfig that works in the host's own network, for as long as this process lives."""
+    server = urlsplit(plan.server)
+    with socket.create_server(("127.0.0.1", 0)) as listener:
+        relay = (*MORTAL, sys.executable, str(HERE / "programs" / "relay.py"), str(server.hostname), str(server.port))
+        subprocess.Popen(in_lan(plan, *relay), stdin=listener.fileno(), start_new_session=True)
+        port = listener.getsockname()[1]
+    (file := plan.pki / f"relay-{port}.kubeconfig").write_text(
+        plan.kubeconfig.read_text().replace(plan.server, f"https://127.0.0.1:{port}")
+    )
+    return file
 
 
 def in_lan(plan: Plan, *argv: str) -> list[str]:

@@ -90,9 +90,13 @@ def bed_values(plan: Plan, template: Path = VALUES) -> str:
 
 
 def helm(plan: Plan, *values: Path, chart: Path = CHART) -> None:
-    """Installs the chart with the cluster's values, and *values* over them. Raises ``CommandFailed`` with Helm's words."""
+    """Installs the chart with the cluster's values, and *values* over them. Raises ``CommandFailed`` with Helm's words.
+
+    The chart of an earlier release does not get the plugins that it lacks.
+    """
     own = plan.folder / "values.yaml"
-    own.write_text(bed_values(plan))
+    newer = {file.name for file in CHART.glob("manifests/*")} - {file.name for file in chart.glob("manifests/*")} if chart.is_dir() else ()
+    own.write_text("".join(line for line in bed_values(plan).splitlines(True) if f"{line.strip().removeprefix('- ')}.yaml" not in newer))
     files = [f"--values={file}" for file in (own, *values)]
     patiently(lambda: run_helm(plan, "upgrade", "--install", RELEASE, str(chart), UNCHECKED, "--force-conflicts", *files))
 

@@ -70,8 +70,8 @@ def kernel_root(release: str) -> Root:
 
 
 def routers_root() -> Root:
-    """Routers outside of the cluster, to whom tests let it speak."""
-    return Root("routers", ("bird2", "frr", "iproute2"))
+    """Routers and an IPFIX collector outside of the cluster, to whom tests let it speak."""
+    return Root("routers", ("bird2", "frr", "iproute2", "nfdump"))
 
 
 def product_root() -> Root:

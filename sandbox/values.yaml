@@ -41,3 +41,5 @@ config:
     - vpcdns
     - natgateway
     - egressgateway
+    - flows
+    - page

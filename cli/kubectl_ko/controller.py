@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 import re
 import shutil
 import subprocess
@@ -10,6 +11,7 @@ from collections.abc import Sequence
 from pathlib import Path
 from typing import NoReturn
 
+from ovnloom.cli.kubectl_ko.aggregated import PluginOffError, ask_plugin
 from ovnloom.cli.kubectl_ko.cluster import Cluster, replace_process
 from ovnloom.cli.kubectl_ko.errors import CommandError, UsageError
 
@@ -29,9 +31,22 @@ def ovnloom_argv(cluster: Cluster, *words: str) -> list[str]:
 def plan(cluster: Cluster, words: list[str]) -> None:
     """The pod does not have the user's files, so it gets what is in them by standard input."""
     files, rest = files_and_rest(words)
-    if not files or files == ["-"]:
+    if not files:
         ovnloom("plan", cluster, words)
-    sys.exit(subprocess.run(ovnloom_argv(cluster, "plan", *rest, "-f", "-"), input=manifests_in(files), check=False).returncode)
+    given = manifests_in(files)
+    given += seen_connections(cluster, [*rest, *re.findall(r'namespace"?: *["\']?([a-z0-9-]+)', given.decode(errors="replace"))])
+    sys.exit(subprocess.run(ovnloom_argv(cluster, "plan", *rest, "-f", "-"), input=given, check=False).returncode)
+
+
+def seen_connections(cluster: Cluster, namespaces: Sequence[str]) -> bytes:
+    """One more document, if the plugin flows is on. If there are too many connections, it prefers those of *namespaces*."""
+    try:
+        return b"\n---\n" + json.dumps(ask_plugin(cluster, "flows", "questions", first=sorted(set(namespaces))[:50])).encode()
+    except PluginOffError:
+        return b""
+    except CommandError as error:
+        print(f"kubectl ko: the connections that were seen are not checked: {error}", file=sys.stderr)
+        return b""
 
 
 def verify(cluster: Cluster, words: list[str]) -> None:
@@ -64,7 +79,15 @@ def files_and_rest(words: Sequence[str]) -> tuple[list[str], list[str]]:
 
 def manifests_in(files: Sequence[str]) -> bytes:
     """Raises ``CommandError``."""
-    return b"\n---\n".join(content for file in files for content in contents(file))
+    return b"\n---\n".join(as_utf8(content) for file in files for content in contents(file))
+
+
+def as_utf8(content: bytes) -> bytes:
+    """Without a byte-order mark, which would count for the files that follow, too."""
+    for encoding in ("utf-32-le", "utf-32-be", "utf-16-le", "utf-16-be", "utf-8"):
+        if content.startswith("\ufeff".encode(encoding)):
+            return content.decode(encoding, "replace")[1:].encode()
+    return content
 
 
 def files_in(file: str) -> list[str]:

@@ -19,8 +19,10 @@ from ovnloom.cli.kubectl_ko.database_verbs import nb, sb
 from ovnloom.cli.kubectl_ko.diagnose import diagnose
 from ovnloom.cli.kubectl_ko.environment import env_check
 from ovnloom.cli.kubectl_ko.errors import CommandError, UsageError
+from ovnloom.cli.kubectl_ko.flows import flows
 from ovnloom.cli.kubectl_ko.logs import log
 from ovnloom.cli.kubectl_ko.ovn_trace import ovn_trace
+from ovnloom.cli.kubectl_ko.page import page
 from ovnloom.cli.kubectl_ko.perf import perf
 from ovnloom.cli.kubectl_ko.reload import reload
 from ovnloom.cli.kubectl_ko.switch import appctl, dpctl, ofctl, tcpdump, vsctl
@@ -47,6 +49,8 @@ VERBS = {
     ),
     "explain": from_ovnloom("explain", "KIND/NAMESPACE/NAME", "how far an object is on its way into the network, and what blocks it"),
     "trace": Verb(trace, "SRC DST[:PORT] [--proto PROTOCOL] [-o json]", "what becomes of a request and its reply"),
+    "flows": Verb(flows, "[-n NAMESPACE] [-f]|suggest -n NAMESPACE", "real connections and drops; policies from them", own_help=False),
+    "page": Verb(page, "[--port PORT]", "the map of the network, in your browser", own_help=False),
     "ovn-trace": Verb(ovn_trace, "SRC ADDRESS [MAC] PACKET", "every table of it: icmp, tcp PORT, udp PORT, arp request or arp reply"),
     "tcpdump": Verb(tcpdump, "NAMESPACE/POD ARGS…", "what a pod sends and receives"),
     "env-check": Verb(env_check, "", "what is set on nodes that disturbs the network"),

@@ -10,7 +10,10 @@ from dataclasses import dataclass, field, replace
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
+import msgspec
+
 from ovnloom.cli import differences
+from ovnloom.cli.plan.connections import Effects, split
 from ovnloom.cli.plan.manifests import BadManifest, Manifest, parse
 from ovnloom.cli.plan.plan import Plan, apply, contributors, delete, plan_changes, without_rows
 from ovnloom.core import config as configuration
@@ -48,10 +51,18 @@ class Answer:
     plan: Plan
     notes: list[str] = field(default_factory=list)
     requested: Mapping[Key, Verb | None] = field(default_factory=dict)
+    connections: Effects | None = None
 
     def json(self) -> dict[str, Any]:
         objects = [{"action": verb, "object": str(key)} for key, verb in self.requested.items()]
-        return {"requested": objects, **differences.as_json(self.plan), "pending": differences.as_json(self.pending), "notes": self.notes}
+        seen = {"connections": msgspec.to_builtins(self.connections)} if self.connections else {}
+        return {
+            "requested": objects,
+            **differences.as_json(self.plan),
+            "pending": differences.as_json(self.pending),
+            "notes": self.notes,
+            **seen,
+        }
 
     def text(self) -> Iterator[str]:
         for heading, part in ((PENDING, replace(self.pending, problems=None)), (FAULTY, Plan(problems=self.pending.problems))):
@@ -63,6 +74,7 @@ class Answer:
             yield "asked for:"
             yield from differences.few([_title(key, verb) for key, verb in self.requested.items()], differences.DETAILED)
         yield from differences.as_text(self.plan)
+        yield from self.connections.text() if self.connections else ()
         yield from (f"note: {note}" for note in self.notes)
         nothing = "Nothing else changes." if any(self.requested.values()) else "Nothing changes."
         yield nothing if self.plan.empty and not self.plan.problems else f"Plan: {differences.summary(self.plan)}."
@@ -70,21 +82,20 @@ class Answer:
 
 async def answer(live: Live, request: PlanRequest) -> Answer:
     """Raises ``ConfigError`` for what is wrong with the request, or does not answer."""
-    dry_run = await live.dry_run(live.settings())
+    (manifests, seen), settings = split(request.manifests), live.settings()
+    dry_run = await live.dry_run(settings)
     pending = plan_changes(dry_run)
-    known = contributors(dry_run.engine.store)
+    known, outcomes = contributors(dry_run.engine.store), seen.outcomes(dry_run, settings) if seen else []
     if request.config is not None:
         before, dry_run = dry_run, await live.dry_run(request.config, dry_run.database)
         dry_run.follow(before)
-    if request.deleted:
-        deleted = delete(dry_run, request.manifests, request.namespace)
-        return Answer(pending, plan_changes(dry_run, known), deleted.notes, deleted.requested)
     try:
-        applied = apply(dry_run, request.manifests, request.namespace)
+        done = (delete if request.deleted else apply)(dry_run, manifests, request.namespace)
     except BadManifest as bad:
         raise ConfigError([str(bad)]) from bad
     plan = plan_changes(dry_run, known)
-    return Answer(pending, plan, applied.notes + without_rows(dry_run, applied.created), applied.requested)
+    effects = seen.effects(outcomes, seen.outcomes(dry_run, request.config or settings)) if seen else None
+    return Answer(pending, plan, done.notes + without_rows(dry_run, done.created), done.requested, effects)
 
 
 def _title(key: Key, verb: Verb | None) -> str:

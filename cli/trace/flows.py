@@ -77,7 +77,8 @@ def answers(text: str) -> list[Answer]:
 def _read(answer: Answer, line: str) -> None:
     action = line.strip()
     if table := _TABLE.match(line):
-        answer.flows.append((f"{int(table[2] or '0', 16):08x}", []))
+        if len(cookie := f"{int(table[2] or '0', 16):08x}") == 8 or not answer.flows:  # the agent's own flows have longer ones
+            answer.flows.append((cookie, []))
     elif line.startswith("Datapath actions:"):
         answer.complete = True
     elif action.startswith(("error:", "ovs-appctl:", "ovs-vsctl:", "Error", "syntax error")):
@@ -92,7 +93,7 @@ def _read(answer: Answer, line: str) -> None:
             done.append("output")
         elif _TUNNEL.match(action):
             done.append("tunnel")
-        elif action.startswith("controller("):
+        elif action.startswith("controller(") and not re.search("[(,]id=", action):  # ovn-controller has no id
             done.append("controller")
 
 

@@ -63,8 +63,9 @@ def documents(content: str) -> Iterator[Any]:
         if content.lstrip(_SPACES).startswith("{") and (parsed := _json(content)) is not None:
             yield from parsed
         else:
+            budget = iter(range(1, 100_000 + 2 * len(content)))  # of values
             for document in yaml.load_all(content, Loader=_Loader):  # a safe one
-                yield _keys_as_text(document)
+                yield _keys_as_text(document, budget)
     except yaml.YAMLError as error:
         raise BadDocument(_why(content, error)) from error
     except (ValueError, RecursionError) as error:  # a value that is none of the type its tag names; a thousand brackets
@@ -76,7 +77,7 @@ def _json(content: str) -> list[Any] | None:
     decoder, parsed, at = json.JSONDecoder(), [], 0
     while at < len(content):
         if content[at] in _SPACES:
-            at += 1
+            at += 4 if content.startswith("\n---\n", at) else 1  # `kubectl ko` joins files so
             continue
         try:
             document, at = decoder.raw_decode(content, at)
@@ -99,11 +100,13 @@ def _why(content: str, error: yaml.YAMLError) -> str:
     return f"line {number}: not YAML: {problem}"
 
 
-def _keys_as_text(value: Any) -> Any:
+def _keys_as_text(value: Any, budget: Iterator[int]) -> Any:
     """JSON has no other keys, so ``kubectl`` makes text of ``8080:`` and ``on:``."""
+    if not next(budget, 0):
+        raise ValueError("its aliases repeat too much")
     if isinstance(value, dict):
-        return {_key(name): _keys_as_text(inner) for name, inner in value.items()}
-    return [_keys_as_text(inner) for inner in value] if isinstance(value, list) else value
+        return {_key(name): _keys_as_text(inner, budget) for name, inner in value.items()}
+    return [_keys_as_text(inner, budget) for inner in value] if isinstance(value, list) else value
 
 
 def _key(name: Any) -> str:

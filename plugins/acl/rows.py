@@ -143,6 +143,8 @@ def acl(
     }
     if name:
         columns["name"] = truncate_with_hash(name, NAME_BYTES)
+        if columns["name"] != name:
+            columns["external_ids"] = {"parent": group, "rule": name}
     if direction.name == "egress":
         columns["options"] = {"apply-after-lb": "true"}
     return Row("ACL", columns, ParentColumn(RowKey("Port_Group", group), "acls"))

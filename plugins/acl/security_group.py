@@ -241,7 +241,15 @@ def _part_rows(found: SecurityGroup, name: str, vpc: str, view: View) -> Iterato
                 continue
             action = "allow-related" if rule.action == "allow" else rule.action
             for match in _matches(direction, rule, remote, vpc, view if action == "drop" else None):
-                yield _acl(name, direction, tier, FIRST_RULE_PRIORITY - rule.priority, f"{side} && {match}", action)
+                yield _acl(
+                    name,
+                    direction,
+                    tier,
+                    FIRST_RULE_PRIORITY - rule.priority,
+                    f"{side} && {match}",
+                    action,
+                    f"sg/{title}/{which}Rules/{index}",
+                )
 
 
 def _matches(direction: Direction, rule: Rule, remote_group: str, vpc: str, view: View | None) -> Iterator[str]:
@@ -436,7 +444,7 @@ def _addresses(text: str, vpc: str, view: View | None) -> list[str]:
     return [str(block) if "/" in text else str(net.address(text)), *(name for _, name in others)]
 
 
-def _acl(group: str, direction: Direction, tier: int, priority: int, match: str, action: str) -> Row:
+def _acl(group: str, direction: Direction, tier: int, priority: int, match: str, action: str, name: str = "") -> Row:
     """Rules see the address that the pod speaks to, not the endpoint of a Service behind it."""
-    row = acl(group, direction, tier, priority, match, action)
-    return replace(row, columns={name: value for name, value in row.columns.items() if name != "options"})
+    row = acl(group, direction, tier, priority, match, action, name)
+    return replace(row, columns={column: value for column, value in row.columns.items() if column != "options"})

@@ -43,6 +43,8 @@ STARTED = {
     "ovnloom.plugins.encryption.remove",
     "ovnloom.plugins.interconnect.controller",
     "ovnloom.plugins.monitor.commands",
+    "ovnloom.plugins.flows.commands",
+    "ovnloom.plugins.page.commands",
     "ovnloom.plugins.pinger.commands",
     "ovnloom.plugins.speaker.commands",
     "ovnloom.cli.main",
@@ -68,7 +70,7 @@ def test_no_module_lies_idle() -> None:
 
 
 def test_no_feature_has_its_name_in_core() -> None:
-    features = FEATURES | (set(repository.plugins()) - {"subnet", "vpc", "node", "gateway", "monitor"})  # to monitor is a word of OVSDB
+    features = FEATURES | (set(repository.plugins()) - {"subnet", "vpc", "node", "gateway", "monitor", "page"})  # of OVSDB, of lists
     used = {name for p in repository.python("core") for name, _ in rules.identifiers(repository.tree(p))}
     assert used >= ALLOWED, f"no exception needed any more for {ALLOWED - used}"
     found = {p: list(rules.feature_names(repository.tree(p), features, ALLOWED)) for p in repository.python("core")}
@@ -105,6 +107,6 @@ def test_metric_names() -> None:
 
 def test_nothing_of_one_machine() -> None:
     examples = {Path("tests/conventions/rules.py"), Path("tests/conventions/test_rules.py")}
-    paths = [p for p in repository.files() if p.suffix not in (".gz", ".sum") and p not in examples]
+    paths = [p for p in repository.files() if p.suffix not in (".gz", ".sum", ".png") and p not in examples]
     found = {p: list(rules.foreign_words((repository.ROOT / p).read_text(errors="replace"))) for p in paths}
     assert paths and not faults(found), faults(found)

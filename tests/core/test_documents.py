@@ -185,3 +185,13 @@ def test_a_kubeconfig_that_is_none_is_named(tmp_path: Path) -> None:
     path.write_bytes(b"\x7fELF\0\0")
     with pytest.raises(ConfigError, match=f"kubeconfig {path}: is no text"):
         access.load(str(path))
+
+
+def test_aliases_that_multiply_are_refused() -> None:
+    content = "a0: &a0 [x]\n" + "".join(f"a{level + 1}: &a{level + 1} [{f'*a{level}, ' * 9}]\n" for level in range(7))
+    with pytest.raises(BadDocument, match="aliases repeat too much"):
+        list(documents(content))
+
+
+def test_files_of_json_may_be_joined_as_yaml_is() -> None:
+    assert list(documents('{"a": 1}\n{"b": 2}\n\n---\n{"c": 3}')) == [{"a": 1}, {"b": 2}, {"c": 3}]

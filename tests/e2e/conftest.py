@@ -25,7 +25,7 @@ SIDE_BY_SIDE = {
     for name in (
         *("admin_policy", "bad_input", "cni", "connectivity", "connectivity_in_vpc", "image", "kubectl", "kubectl_ko"),
         *("listeners", "metallb_pools", "new_pods", "node_networks", "pods", "policy", "pools", "reach", "services", "subnets", "tenants"),
-        *("topology", "trace", "vpcs"),
+        *("flows_and_page", "topology", "trace", "vpcs"),
     )
 }
 # Files whose tests stop nothing either, but give the nodes a bridge or a daemon, which those above would notice. They come after them.
@@ -38,7 +38,7 @@ def running_bed() -> Plan | None:
 
 
 def pytest_addoption(parser: pytest.Parser) -> None:
-    parser.addoption("--pictures", type=Path, metavar="FOLDER", help="draw the dashboards into it (docs/metrics.md shows docs/dashboards)")
+    parser.addoption("--pictures", type=Path, metavar="FOLDER", help="keep the pictures of the dashboards and of the page there")
     parser.addoption("--others-ran", action="store_true", help="the tests that run side by side have run on this cluster before")
 
 

@@ -205,6 +205,10 @@ def test_every_panel_shows_something(cluster: Cluster, prometheus: Prometheus, b
     assert not empty()
 
 
+def test_flows_are_counted_by_workload(prometheus: Prometheus) -> None:
+    prometheus.wait_for('ovnloom_flows_total{source_workload="kube-ovn-pinger",destination_workload="coredns"}', "flows of the pinger")
+
+
 def test_every_alert_looks_at_series_that_there_are(prometheus: Prometheus) -> None:
     rules = [rule for group in prometheus.ask("rules")["groups"] for rule in group["rules"]]
     assert rules and all(rule["health"] == "ok" for rule in rules)

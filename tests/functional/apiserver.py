@@ -64,7 +64,8 @@ def binary(name: str) -> Path | None:
 class ApiServer:
     """``start`` and ``stop`` either process by its name, ``etcd`` or ``kube-apiserver``; data outlives both."""
 
-    def __init__(self, home: Path, etcd: Path, kube_apiserver: Path) -> None:
+    def __init__(self, home: Path, etcd: Path, kube_apiserver: Path, *options: str) -> None:
+        self._options = options
         self.home, self._binaries = home, {"etcd": etcd, "kube-apiserver": kube_apiserver}
         self._ports = {"api": free_port(), "etcd": free_port(), "peer": free_port()}
         self._processes: dict[str, subprocess.Popen[bytes]] = {}
@@ -172,6 +173,7 @@ class ApiServer:
             "--enable-priority-and-fairness=false",
             "--etcd-count-metric-poll-period=0",
             "--etcd-db-metric-poll-interval=0",
+            *(option.format(home=self.home) for option in self._options),
         ]
 
     def _kubeconfig(self, token: str) -> dict[str, Any]:
@@ -274,8 +276,8 @@ def _missing() -> str:
     return f"not found: {', '.join(lacking)} (set OVNLOOM_BIN)" if lacking else ""
 
 
-def running() -> Iterator[ApiServer]:
-    """The body of a fixture of any scope."""
+def running(*options: str) -> Iterator[ApiServer]:
+    """The body of a fixture of any scope. *options* go to kube-apiserver; ``{home}`` is the folder with its certificate."""
     if reason := _missing():
         if os.environ.get("CI_NO_SKIP") == "1":
             pytest.fail(reason)
@@ -284,7 +286,7 @@ def running() -> Iterator[ApiServer]:
     assert etcd and kube_apiserver
     tmpfs = "/dev/shm" if os.access("/dev/shm", os.W_OK) else None
     with tempfile.TemporaryDirectory(prefix="ovnloom-apiserver-", dir=tmpfs) as home:
-        server = ApiServer(Path(home), etcd, kube_apiserver)
+        server = ApiServer(Path(home), etcd, kube_apiserver, *options)
         try:
             server.up()
             yield server

@@ -353,6 +353,7 @@
 - dhcp
 - egressgateway
 - encryption
+- flows
 - gateway
 - interconnect
 - ippool
@@ -362,6 +363,7 @@
 - nat
 - natgateway
 - node
+- page
 - pinger
 - qos
 - service

@@ -74,7 +74,7 @@ and `packages` if its containers may need some. */}}
 {{- $spec := ternary (dig "jobTemplate" "spec" dict $object.spec) $object.spec (eq $object.kind "CronJob") -}}
 {{- $settings := deepCopy (get ($root.Values.workloads | default dict) .plugin | default dict) -}}
 {{- $_ := merge $settings (pick (get $root.Values $object.metadata.name | default dict) "requests" "limits") -}}{{/* Kube-OVN's own values */}}
-{{- include "ovnloom.pluginPod" (dict "root" $root "plugin" .plugin "settings" $settings "kind" $object.kind "template" $spec.template "packages" .packages) -}}
+{{- include "ovnloom.pluginPod" (dict "root" $root "plugin" .plugin "settings" $settings "kind" $object.kind "template" $spec.template "packages" (or .packages (hasKey ($object.metadata.annotations | default dict) "ovnloom.io/packages"))) -}}
 {{- end -}}
 {{- toYaml $object -}}
 {{- end }}

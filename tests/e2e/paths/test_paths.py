@@ -5,6 +5,7 @@ The tests of a batch run in their order on one network.
 
 from __future__ import annotations
 
+import time
 from collections.abc import Callable, Iterator, Sequence
 from itertools import combinations
 from random import Random
@@ -12,7 +13,7 @@ from random import Random
 import pytest
 
 from tests.e2e.cluster import Cluster
-from tests.e2e.paths import changes
+from tests.e2e.paths import changes, flows
 from tests.e2e.paths.model import Case, all_cases
 from tests.e2e.paths.network import Network
 from tests.e2e.paths.probes import Outcome
@@ -48,15 +49,17 @@ def cases_to_ask(site: Site) -> list[Case]:
 
 
 def wrong_ones(site: Site, cases: Sequence[Case]) -> list[tuple[Case, str]]:
-    """Those of *cases* that are wrong in every round, and those about which a trace says something else."""
+    """Those of *cases* that are wrong in every round, and those about which a trace or the flows say something else."""
     outcomes: dict[int, Outcome] = {}
     left = list(range(len(cases)))
     site.cluster.northbound("--wait=hv", "sync")
+    began = time.time()
     for number in range(ROUNDS):
         outcomes |= zip(left, site.probes.ask([cases[index].request for index in left], gently=number > 0), strict=True)
         left = [index for index in left if cases[index].fault(outcomes[index])]
     small = [index for index, case in enumerate(cases) if not case.request.size]  # a trace knows no sizes
     untrue = disagreements(site, [cases[index] for index in small], [outcomes[index] for index in small])
+    untrue += flows.disagreements(site, [(cases[index], outcomes[index]) for index in outcomes if index not in left], began)
     return [(cases[index], cases[index].fault(outcomes[index])) for index in left] + untrue
 
 

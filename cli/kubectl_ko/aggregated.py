@@ -1,0 +1,43 @@
+"""The API groups that plugins serve behind the API server."""
+
+from __future__ import annotations
+
+import argparse
+import json
+from collections.abc import Mapping
+from typing import Any, NoReturn
+from urllib.parse import urlencode
+
+from ovnloom.cli.kubectl_ko.cluster import Cluster
+from ovnloom.cli.kubectl_ko.errors import CommandError, UsageError
+
+
+class PluginOffError(CommandError):
+    pass
+
+
+class Parser(argparse.ArgumentParser):
+    def error(self, message: str) -> NoReturn:
+        raise UsageError(message)
+
+
+def api_path(plugin: str, resource: str, query: Mapping[str, Any]) -> str:
+    given = {name: value for name, value in query.items() if value is not None}
+    return f"/apis/{plugin}.ovnloom.io/v1/{resource}?{urlencode(given, doseq=True)}".rstrip("/?")
+
+
+def api_failure(cluster: Cluster, plugin: str, message: str) -> CommandError:
+    """RBAC has no rule for the group of a plugin that is off."""
+    if "could not find the requested resource" in message or "ask an administrator" in message:
+        return PluginOffError(f"the plugin {plugin} is off; the chart turns it on with --set-json 'config.morePlugins.{plugin}={{}}'")
+    if "unable to handle the request" in message or "error trying to reach service" in message:
+        return CommandError(f"kube-ovn-{plugin} does not answer; see `kubectl -n {cluster.namespace} logs deploy/kube-ovn-{plugin}`")
+    return CommandError(message)
+
+
+def ask_plugin(cluster: Cluster, plugin: str, resource: str, **query: Any) -> Any:
+    """Raises ``CommandError``."""
+    try:
+        return json.loads(cluster.kubectl("get", "--raw", api_path(plugin, resource, query)))
+    except CommandError as error:
+        raise api_failure(cluster, plugin, str(error)) from None

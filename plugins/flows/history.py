@@ -1,0 +1,86 @@
+"""Joins the samples of a packet from its sender's and its receiver's node, and keeps the latest flows. Pure."""
+
+from __future__ import annotations
+
+from collections import OrderedDict, deque
+from collections.abc import Callable, Hashable, Iterator
+
+from msgspec.structs import replace
+
+from ovnloom.plugins.flows.model import Flow
+
+HOLD = 0.3  # seconds that a verdict waits for the sender's sample, which knows the Service and the egress rule
+PATIENCE = 2.0  # seconds that the sender's sample waits for a verdict
+
+
+class Join:
+    """A packet that has left its sender is ``sent``. That stands only if it was for a Pod, and neither arrived nor was dropped."""
+
+    def __init__(self) -> None:
+        self._waiting: dict[float, deque[Flow]] = {HOLD: deque(), PATIENCE: deque()}
+        self._departures: OrderedDict[Hashable, Flow] = OrderedDict()
+        self._verdicts: OrderedDict[Hashable, Flow] = OrderedDict()
+
+    def __len__(self) -> int:
+        return sum(map(len, self._waiting.values()))
+
+    def add(self, flow: Flow) -> None:
+        latest = self._departures if flow.verdict == "sent" else self._verdicts
+        latest[flow.path] = flow
+        latest.move_to_end(flow.path)
+        self._waiting[PATIENCE if flow.verdict == "sent" and flow.destination.kind == "Pod" else HOLD].append(flow)
+
+    def due(self, now: float) -> Iterator[Flow]:
+        for seconds, flows in self._waiting.items():
+            while flows and abs(now - flows[0].time) >= seconds:  # the clock may have been set back
+                if joined := self._joined(flows.popleft()):
+                    yield joined
+        for latest in (self._departures, self._verdicts):
+            while latest and abs(now - next(iter(latest.values())).time) > 3 * PATIENCE:
+                latest.popitem(last=False)
+
+    def _joined(self, flow: Flow) -> Flow | None:
+        other = (self._verdicts if flow.verdict == "sent" else self._departures).get(flow.path)
+        if other is None or other.time < flow.time - PATIENCE:
+            return replace(flow, verdict="allowed") if flow.verdict == "sent" and flow.destination.kind != "Pod" else flow
+        if flow.verdict == "sent":
+            return None
+        if any(rule.direction == "egress" for rule in flow.rules):  # it never left
+            return flow
+        return replace(flow, rules=other.rules + flow.rules, service=other.service, service_port=other.service_port)
+
+
+class History:
+    """The latest flow of each *identity*, with the sum of their counts. A verdict replaces an earlier ``sent``.
+
+    Beyond *size*, the Namespace that has caused the most loses its oldest, so a port scan does not push out the flows of others.
+    """
+
+    def __init__(self, identity: Callable[[Flow], Hashable], size: int) -> None:
+        self._identity, self._size, self._length = identity, size, 0
+        self._by_namespace: dict[str, dict[int, Flow]] = {}
+        self.evicted = 0
+
+    def __iter__(self) -> Iterator[Flow]:
+        return (flow for flows in self._by_namespace.values() for flow in flows.values())
+
+    def add(self, flow: Flow) -> None:
+        flows = self._by_namespace.setdefault(flow.source.namespace or flow.destination.namespace, {})
+        key = hash(self._identity(flow))  # the identity would double the memory
+        if flow.verdict != "sent" and flows.pop(hash(self._identity(replace(flow, verdict="sent", reason=""))), None):
+            self._length -= 1
+        if earlier := flows.pop(key, None):
+            flow = replace(flow, first=earlier.first, count=earlier.count + flow.count)
+        flows[key] = flow
+        self._length += earlier is None
+        if self._length > self._size:
+            self._evict()
+
+    def _evict(self) -> None:
+        namespace, flows = max(self._by_namespace.items(), key=lambda item: len(item[1]))
+        for key in list(flows)[: 1 + len(flows) // 20]:
+            del flows[key]
+            self._length -= 1
+            self.evicted += 1
+        if not flows:
+            del self._by_namespace[namespace]

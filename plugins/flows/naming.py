@@ -1,0 +1,145 @@
+"""Turns a sample into a flow between named endpoints.
+
+Addresses are looked up in IP objects. The annotations of a Pod would let its author claim another team's address, and so its flows.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Mapping
+from dataclasses import replace
+from functools import lru_cache
+
+from ovnloom.plugins.flows.model import Endpoint, Flow
+from ovnloom.plugins.flows.rules import Rules
+from ovnloom.plugins.flows.samples import ARP, PROTOCOLS, Point, Sample
+from ovnloom.sdk import kubernetes, net, services
+from ovnloom.sdk.kubernetes import NAMESPACES, SUBNETS, Caches, Fields, Ip, Kind, Object, workload_of
+from ovnloom.sdk.names import DEFAULT_PROVIDER
+
+REASONS = {
+    Point.EGRESS_ACL: "policy",
+    Point.INGRESS_ACL: "policy",
+    Point.SENDER_SECURITY: "port security",
+    Point.RECEIVER_SECURITY: "port security",
+    Point.NO_ENDPOINTS: "no endpoints",
+    Point.NO_ROUTE: "no route",
+    Point.ROUTER_POLICY: "router policy",
+    Point.UNKNOWN_MAC: "unknown MAC address",
+    Point.INVALID: "invalid connection state",
+}
+_BY_RULE = (Point.DEPARTURE, Point.ARRIVAL, Point.EGRESS_ACL, Point.INGRESS_ACL, Point.ROUTER_POLICY)
+
+
+class Peering(Fields):
+    remote_vpc: str = ""
+
+
+class VpcSpec(Fields):
+    vpc_peerings: tuple[Peering, ...] = ()
+
+
+class Vpc(Object):
+    spec: VpcSpec = VpcSpec()
+
+
+def _vips(service: services.Service) -> list[str]:
+    return [*service.spec.cluster_ips, *(ingress.ip for ingress in service.status.load_balancer.ingress)]
+
+
+_RUNNING = "spec.hostNetwork=false,status.phase!=Succeeded,status.phase!=Failed"
+_BY_WORKLOAD = {"workload": lambda pod: [f"{pod.metadata.namespace}/{workload_of(pod)}"]}
+PODS = Kind("", "v1", "pods", "Pod", Object, indexes=_BY_WORKLOAD, field_selector=_RUNNING)
+IPS = replace(kubernetes.IPS, indexes={"address": lambda ip: [*ip.addresses, ip.spec.mac_address.lower()]}, render_if=None)
+NODES = replace(kubernetes.NODES, indexes={"address": lambda node: node.internal_ips})
+SERVICES = replace(services.SERVICES, indexes={"address": _vips})
+VPCS = Kind("kubeovn.io", "v1", "vpcs", "Vpc", Vpc, namespaced=False)
+KINDS = (NAMESPACES, NODES, VPCS, SUBNETS, SERVICES, PODS, IPS)
+
+
+@lru_cache(20_000)
+def _interned(endpoint: Endpoint) -> Endpoint:
+    return endpoint
+
+
+class Naming:
+    def __init__(self, caches: Caches, rules: Rules) -> None:
+        self._caches, self._rules = caches, rules
+        self._endpoint = lru_cache(10_000)(self._look_up)
+        caches.changes.listen(self._endpoint.cache_clear)
+
+    def flow(self, sample: Sample, count: int, node: str, now: float) -> Flow | None:
+        """``None`` where a packet only passes through: it counts as it leaves its sender, and as it reaches its receiver."""
+        vpc = self._vpc_of(self._rules.datapaths.get(sample.datapath, ""))
+        (source, source_node, _), (destination, *port) = (self._endpoint(address, vpc) for address in (sample.source, sample.destination))
+        if sample.point is Point.DEPARTURE and (source.kind != "Pod" or source_node != node):
+            return None
+        if sample.mac and destination.kind != "Pod" and (holder := self._holder(sample, node)):
+            destination = holder
+        elif sample.point is Point.ARRIVAL and port != [node, sample.mac]:
+            return None
+        if sample.point is Point.SENDER_SECURITY:
+            namespace, _, name = sample.sender.partition("/")
+            source = self._pod(sample.source, namespace, name) if name else Endpoint("Address", sample.source)
+        rule = self._rules.find(sample.cookie, sample.datapath) if sample.point in _BY_RULE else None
+        return Flow(
+            now,
+            now,
+            count,
+            _interned(source),
+            _interned(destination),
+            "arp" if sample.protocol == ARP else PROTOCOLS.get(sample.protocol, str(sample.protocol)),
+            sample.port,
+            "dropped" if sample.point in REASONS else "sent" if sample.point is Point.DEPARTURE else "allowed",
+            REASONS.get(sample.point, ""),
+            (rule,) if rule else (),
+            _interned(self._endpoint(sample.vip, vpc)[0]) if sample.vip else None,
+            sample.vip_port,
+            local=source.kind == "Node" and source_node == node and destination.kind == "Pod",
+        )
+
+    def pods_of(self, endpoint: Endpoint) -> list[Object]:
+        """The present Pods of its workload."""
+        return self._caches[PODS].select("workload", f"{endpoint.namespace}/{endpoint.workload}")
+
+    def labels_in(self, namespace: str) -> Iterable[tuple[str, Mapping[str, str]]]:
+        """Workload and labels of each Pod."""
+        return [(workload_of(pod), pod.metadata.labels) for pod in self._caches[PODS].in_namespace(namespace)]
+
+    def _vpc_of(self, datapath: str) -> str:
+        subnet = self._caches[SUBNETS].get("", datapath)
+        return subnet.spec.vpc if subnet else datapath
+
+    def _look_up(self, address: str, vpc: str) -> tuple[Endpoint, str, str]:
+        """With the node and MAC of a Pod, or the node whose InternalIP it is."""
+        holders = [ip for ip in self._caches[IPS].select("address", address) if self._is_reached(ip, vpc)]
+        ip = min(holders, key=lambda ip: (self._vpc_of(ip.spec.subnet) != vpc, not ip.spec.node_name), default=None)
+        if ip and ip.spec.namespace and ip.spec.node_name:
+            return self._pod(address, ip.spec.namespace, ip.spec.pod_name, ip.spec.subnet), ip.spec.node_name, ip.spec.mac_address.lower()
+        if ip and ip.spec.node_name:
+            return Endpoint("Node", address, name=ip.spec.node_name), "", ""
+        for node in self._caches[NODES].select("address", address):
+            return Endpoint("Node", address, name=node.metadata.name), node.metadata.name, ""
+        for service in self._caches[SERVICES].select("address", address):
+            return Endpoint("Service", address, service.metadata.namespace, service.metadata.name), "", ""
+        return Endpoint("Address", address), "", ""
+
+    def _holder(self, sample: Sample, node: str) -> Endpoint | None:
+        """The Pod that gets a frame for another address of its Subnet. It would only forward one for an address elsewhere."""
+        subnet = self._caches[SUBNETS].get("", self._rules.datapaths.get(sample.datapath, ""))
+        if subnet and any(block.contains(net.sloppy_address(sample.destination)) for block in subnet.applied_blocks):
+            for spec in (ip.spec for ip in self._caches[IPS].select("address", sample.mac)):
+                if spec.namespace and (spec.subnet, spec.node_name) == (subnet.metadata.name, node):
+                    return self._pod(sample.destination, spec.namespace, spec.pod_name, spec.subnet, shared=True)
+        return None
+
+    def _is_reached(self, ip: Ip, vpc: str) -> bool:
+        """Vpcs that are not connected may use the same addresses."""
+        subnet, router = self._caches[SUBNETS].get("", ip.spec.subnet), self._caches[VPCS].get("", vpc)
+        peers = [peering.remote_vpc for peering in router.spec.vpc_peerings] if router else []
+        return subnet is not None and (subnet.spec.vpc in (vpc, *peers) or bool(subnet.spec.vlan))
+
+    def _pod(self, address: str, namespace: str, name: str, subnet: str = "", *, shared: bool = False) -> Endpoint:
+        found = self._caches[SUBNETS].get("", subnet)
+        network = found.spec.provider if found and found.spec.provider != DEFAULT_PROVIDER else ""
+        pod = self._caches[PODS].get(namespace, name)  # the IP object of a virtual machine has the machine's name
+        return Endpoint("Pod", address, namespace, name, workload_of(pod) if pod else name, network, shared)

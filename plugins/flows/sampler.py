@@ -1,0 +1,131 @@
+"""Keeps the taps in the node's switch, and counts what they copy."""
+
+from __future__ import annotations
+
+import asyncio
+import time
+from collections import Counter
+from collections.abc import Awaitable, Callable
+from contextlib import closing, suppress
+from functools import partial
+from pathlib import Path
+
+import structlog
+from msgspec.structs import replace
+
+from ovnloom.plugins.flows import samples, taps
+from ovnloom.plugins.flows.samples import MAX_SAMPLES, Report, Sample
+from ovnloom.sdk import flow_monitor, openflow, ovn
+from ovnloom.sdk.flow_monitor import Send, Update
+from ovnloom.sdk.node import BRIDGE
+
+log = structlog.get_logger()
+
+BATCH = 0.15  # seconds in which equal samples become one
+MAX_AGE = 60.0  # seconds that samples wait for the collector; later their addresses may belong to other Pods
+RECONNECT = 1.0  # seconds
+_METER_EXISTS = bytes.fromhex("000c0001")
+
+
+class _Tapper:
+    def __init__(self, send: Send) -> None:
+        self._send = send
+
+    def update(self, update: Update) -> None:
+        if update.event != flow_monitor.REMOVED and (actions := taps.tapped(update)):
+            self._send(openflow.FLOW_MOD, update.with_actions(actions))
+
+    def settled(self) -> None:
+        """Each flow is tapped by itself."""
+
+
+class Sampler:
+    """*folder* has the sockets of Open vSwitch."""
+
+    def __init__(self, rate: int, folder: Path = Path("/run/openvswitch")) -> None:
+        self._rate, self._folder = rate, folder
+        self._samples, self._lost, self._news = Counter[Sample](), 0, asyncio.Event()
+        self._since = 0.0  # the time of the oldest sample
+
+    async def run(self) -> None:
+        """Until cancelled. Then the switch stops sampling."""
+        async with asyncio.TaskGroup() as tasks:
+            tasks.create_task(self._stay_connected(partial(flow_monitor.follow, "flows", taps.PATTERNS, _Tapper)))
+            tasks.create_task(self._stay_connected(self._receive))
+
+    async def report(self) -> Report:
+        """Waits until there is something to report."""
+        await self._news.wait()
+        if time.monotonic() - self._since > MAX_AGE:
+            self._lose(self._samples.total())
+            self._samples.clear()
+        await asyncio.sleep(BATCH)
+        senders = await self._senders({sample.ofport for sample in self._samples} - {0})
+        named = [(replace(one, sender=senders[one.ofport]) if one.ofport in senders else one, n) for one, n in self._samples.items()]
+        report, self._samples, self._lost = Report(named, self._lost), Counter(), 0
+        self._news.clear()
+        return report
+
+    async def _senders(self, ofports: set[int]) -> dict[int, str]:
+        queries = [ovn.select("Interface", ["ofport", "external_ids"], [["ofport", "==", number]]) for number in ofports]
+        with suppress(ConnectionError):
+            results = await ovn.transact(f"unix:{self._folder}/db.sock", "Open_vSwitch", queries, None) if queries else ()
+            ports = {row["ofport"]: row["external_ids"] for result in results for row in ovn.rows(result)}
+            return {number: f"{ids.get('pod_namespace')}/{ids['pod_name']}" for number, ids in ports.items() if "pod_name" in ids}
+        return {}
+
+    async def _stay_connected(self, serve: Callable[[asyncio.StreamReader, asyncio.StreamWriter], Awaitable[None]]) -> None:
+        while True:
+            with suppress(OSError, asyncio.IncompleteReadError):  # the agent says when the switch is away
+                reader, writer = await asyncio.open_unix_connection(self._folder / f"{BRIDGE}.mgmt")
+                with closing(writer):
+                    await serve(reader, writer)
+            await asyncio.sleep(RECONNECT)
+
+    async def _receive(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
+        """A meter that drops also lets packets through, so its count is read a second after a packet."""
+        loop, install = asyncio.get_running_loop(), taps.installation(self._rate) + openflow.ask_meters()
+        writer.write(openflow.message(openflow.HELLO) + openflow.hear_of_packets(taps.CONTROLLER_ID) + install)
+        drops, asks_at = dict[int, int](), 0.0
+        try:
+            while True:
+                kind, body = await openflow.receive(reader, writer)
+                if kind == openflow.PACKET_IN:
+                    self._count(samples.read(*openflow.packet_in(body)))
+                    if asks_at < loop.time() + 1:
+                        loop.call_at(asks_at := loop.time() + 2, writer.write, openflow.ask_meters())
+                elif kind == openflow.MULTIPART_REPLY:
+                    now = {meter: count for meter, count in openflow.meter_drops(body) if meter in taps.METERS}
+                    self._lose(sum(max(0, count - drops.get(meter, count)) for meter, count in now.items()))
+                    drops |= now
+                elif kind == openflow.FLOW_REMOVED:  # ovn-controller has started
+                    writer.write(install)
+                elif kind == openflow.ERROR and body[:4] != _METER_EXISTS:
+                    log.error("flows.refused", flows="samples", error=body[:4].hex())
+        except asyncio.CancelledError:
+            await _remove(reader, writer)
+            raise
+
+    def _count(self, sample: Sample | None) -> None:
+        if sample is None:
+            return
+        if not self._samples:
+            self._since = time.monotonic()
+        if sample in self._samples or len(self._samples) < MAX_SAMPLES:
+            self._samples[sample] += 1
+            self._news.set()
+        else:
+            self._lose(1)
+
+    def _lose(self, count: int) -> None:
+        if count:
+            self._lost += count
+            self._news.set()
+
+
+async def _remove(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
+    """The switch stops reading from a connection to which it cannot write, so it has to close first."""
+    with suppress(OSError):
+        writer.write(taps.removal())
+        writer.write_eof()
+        await asyncio.wait_for(reader.read(), 1.0)

@@ -1,0 +1,119 @@
+"""What a node reports: samples, read from the packets that its switch copies to the agent."""
+
+from __future__ import annotations
+
+import socket
+import struct
+from collections.abc import Mapping
+from enum import IntEnum
+from typing import Annotated
+
+import msgspec
+
+GROUP = "flows.ovnloom.io"
+MAX_SAMPLES = 5_000  # different ones in a report
+PROTOCOLS = {1: "icmp", 6: "tcp", 17: "udp", 58: "icmp", 132: "sctp"}
+ARP = 0  # in place of an IP protocol
+_WITH_PORTS, _TCP, _IPV6_FRAGMENT = (6, 17, 132), 6, 44
+_FIN_OR_RST = 0b101
+_ICMPV6, _DISCOVERY = 58, range(133, 138)
+_REPLY, _INVALID, _DNAT = 1 << 3, 1 << 4, 1 << 7  # of ct_state
+_LOOPBACK = 1  # in reg10
+
+Port = Annotated[int, msgspec.Meta(ge=0, le=65535)]
+Text = Annotated[str, msgspec.Meta(max_length=320)]
+
+
+class Point(IntEnum):
+    """Where in OVN's pipeline a packet was sampled."""
+
+    DEPARTURE = 1
+    ARRIVAL = 2
+    EGRESS_ACL = 3
+    INGRESS_ACL = 4
+    SENDER_SECURITY = 5
+    RECEIVER_SECURITY = 6
+    NO_ENDPOINTS = 7
+    NO_ROUTE = 8
+    ROUTER_POLICY = 9
+    UNKNOWN_MAC = 10
+    INVALID = 11
+    NEXT_HOP = 12  # a router has to resolve it
+
+
+class Sample(msgspec.Struct, frozen=True, array_like=True):
+    """*cookie* begins the UUID of the logical flow that decided. *vip* is what the sender asked for, if a load balancer has replaced it.
+
+    *ofport* and *sender* (``NAMESPACE/POD``) are set where port security has found that the source address cannot be trusted.
+    """
+
+    point: Point
+    datapath: int
+    source: Text
+    destination: Text
+    protocol: Annotated[int, msgspec.Meta(ge=0, le=255)]
+    port: Port = 0
+    cookie: int = 0
+    vip: Text = ""
+    vip_port: Port = 0
+    mac: Text = ""  # to which an arriving frame is sent
+    ofport: int = 0
+    sender: Text = ""
+
+
+class Report(msgspec.Struct, array_like=True):
+    """Samples with their counts, and how many were *lost* to the node's limits since the last report."""
+
+    samples: Annotated[list[tuple[Sample, Annotated[int, msgspec.Meta(ge=1, le=2**32)]]], msgspec.Meta(max_length=MAX_SAMPLES)]
+    lost: Annotated[int, msgspec.Meta(ge=0)] = 0
+
+
+def read(metadata: Mapping[str, int], frame: bytes) -> Sample | None:
+    """``None`` for what says nothing about who asked whom: replies, the ends of connections, and frames that are cut off."""
+    point, state = Point(metadata["reg9"]), metadata.get("ct_state", 0)
+    try:
+        source, destination, protocol, payload = _headers(frame)
+        port = struct.unpack_from("!2xH", payload)[0] if protocol in _WITH_PORTS else 0
+        if state & _REPLY or (protocol == _TCP and payload[13] & _FIN_OR_RST):
+            return None
+        if protocol == _ICMPV6 and payload[0] in _DISCOVERY and point is not Point.SENDER_SECURITY:  # OVN floods it to ports that drop it
+            return None
+    except (struct.error, IndexError):
+        return None
+    if point is Point.NEXT_HOP:  # the last route of a Vpc leads to the router itself, so that its policies see all packets
+        hop_and_router = [(0, 5)] if len(source) == 4 else zip(range(4), range(4, 8), strict=True)
+        if not metadata.get("reg0") or any(metadata.get(f"reg{hop}") != metadata.get(f"reg{own}") for hop, own in hop_and_router):
+            return None
+        point = Point.NO_ROUTE
+    if state & _INVALID and point in (Point.EGRESS_ACL, Point.INGRESS_ACL):
+        point = Point.INVALID
+    if point is Point.ARRIVAL and metadata.get("reg10", 0) & _LOOPBACK:  # a Pod has asked itself through a Service
+        source = destination
+    vip, vip_port = "", 0
+    if state & _DNAT and point in (Point.DEPARTURE, Point.EGRESS_ACL):
+        asked = metadata.get("ct_nw_dst" if len(source) == 4 else "ct_ipv6_dst", 0)
+        vip, vip_port = _text(asked.to_bytes(len(source), "big")), metadata.get("ct_tp_dst", 0)
+    mac = frame[:6].hex(":") if point in (Point.ARRIVAL, Point.INGRESS_ACL) else ""
+    ofport = metadata.get("in_port", 0) if point is Point.SENDER_SECURITY else 0
+    datapath, cookie = metadata.get("metadata", 0), metadata.get("reg3", 0)
+    return Sample(point, datapath, _text(source), _text(destination), protocol, port, cookie, vip, vip_port, mac, ofport)
+
+
+def _headers(frame: bytes) -> tuple[bytes, bytes, int, bytes]:
+    start = 18 if frame[12:14] == b"\x81\x00" else 14
+    kind, packet = frame[start - 2 : start], frame[start:]
+    if kind == b"\x08\x06":
+        source, destination = struct.unpack_from("!14x4s6x4s", packet)
+        return source, destination, ARP, b""
+    if kind == b"\x08\x00":
+        protocol, source, destination = struct.unpack_from("!9xB2x4s4s", packet)
+        return source, destination, protocol, packet[4 * (packet[0] & 15) :]
+    protocol, source, destination = struct.unpack_from("!6xBx16s16s", packet)
+    payload = packet[40:]
+    while protocol in (0, 43, _IPV6_FRAGMENT, 60):  # extension headers
+        protocol, payload = payload[0], payload[8 if protocol == _IPV6_FRAGMENT else 8 * (payload[1] + 1) :]
+    return source, destination, protocol, payload
+
+
+def _text(address: bytes) -> str:
+    return socket.inet_ntop(socket.AF_INET if len(address) == 4 else socket.AF_INET6, address)

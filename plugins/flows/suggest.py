@@ -1,0 +1,160 @@
+"""NetworkPolicies that allow the connections that were seen and nothing else, and the expectations that say so. Pure."""
+
+from __future__ import annotations
+
+import re
+from collections import defaultdict
+from collections.abc import Callable, Iterable, Iterator, Mapping
+from functools import cache
+from typing import Any, NamedTuple
+
+import msgspec
+import yaml
+
+from ovnloom.plugins.flows.model import Endpoint, Flow
+from ovnloom.sdk.names import LONGEST_NAME, truncate_with_hash
+
+MANY_ADDRESSES = 20
+# Labels that differ between the Pods of a workload, or change with its next rollout or run.
+_VOLATILE = re.compile(
+    r"(.*/)?(pod-template-(hash|generation)|.*-(revision|template)-hash|controller-uid|job-name|job-completion-index|pod-(name|index)"
+    r"|version|chart|created-by|nodeName)"
+)
+Labels = tuple[tuple[str, str], ...]
+Socket = tuple[str, int]
+
+
+class Suggestion(msgspec.Struct):
+    policies: str
+    expectations: str
+    warnings: list[str]
+
+
+class _Peer(NamedTuple):
+    """An *address*, or Pods. Without *labels* all of the Namespace, and without that all of the cluster."""
+
+    namespace: str = ""
+    labels: Labels = ()
+    address: str = ""
+
+    def manifest(self, home: str) -> dict[str, Any]:
+        if self.address:
+            return {"ipBlock": {"cidr": f"{self.address}/{128 if ':' in self.address else 32}"}}
+        if not self.namespace:
+            return {"namespaceSelector": {}}
+        elsewhere = {"namespaceSelector": {"matchLabels": {"kubernetes.io/metadata.name": self.namespace}}}
+        return {**(elsewhere if self.namespace != home else {}), "podSelector": {"matchLabels": dict(self.labels)} if self.labels else {}}
+
+    def __str__(self) -> str:
+        """As expectations name it; empty if they cannot."""
+        return self.address or (f"{self.namespace}/{','.join(map('='.join, self.labels))}" if self.labels else "")
+
+    def covers(self, other: _Peer) -> bool:
+        return self.namespace == other.namespace and set(self.labels) <= set(other.labels)
+
+
+class _Draft:
+    def __init__(self, namespace: str, labels_in: Callable[[str], Iterable[tuple[str, Mapping[str, str]]]]) -> None:
+        self.namespace, self._labels_in, self.warnings = namespace, labels_in, set[str]()
+        self.selectors = cache(self._selectors)
+        self.rules: dict[tuple[str, str], dict[_Peer, set[Socket]]] = defaultdict(lambda: defaultdict(set))  # by workload and direction
+
+    def add(self, flow: Flow) -> None:
+        source, destination = flow.source, flow.destination
+        for direction, own, other in (("egress", source, destination), ("ingress", destination, source)):
+            if (own.kind, own.namespace) != ("Pod", self.namespace):
+                continue
+            if not flow.port:
+                self.warnings.add(f"{source} -> {destination}: a NetworkPolicy cannot allow {flow.protocol} alone, so it is left out")
+            elif own.network:
+                self.warnings.add(f"{own}: the connections of its interface in {own.network} are left out")
+            elif self.peer(own) and (peer := _Peer(address=other.address) if other.shared else self.peer(other)):
+                self.rules[own.workload, direction][peer].add((flow.protocol, flow.port))
+
+    def peer(self, endpoint: Endpoint) -> _Peer | None:
+        if endpoint.kind != "Pod":
+            return _Peer(address=endpoint.address)
+        if not endpoint.name:
+            self.warnings.add(
+                "some peers are in Namespaces that you may not see, so their rules allow all Pods of the cluster on those ports"
+            )
+            return _Peer()
+        selectors = self.selectors(endpoint.namespace)
+        if (peer := selectors.get(endpoint.workload)) is None:
+            self.warnings.add(f"{endpoint} has no running Pod to take labels from, so its connections are left out")
+        elif not peer.labels:
+            self.warnings.add(f"{endpoint} has no stable labels, so its rules are for all Pods of its Namespace; label it")
+        elif others := sorted(name for name, other in selectors.items() if name != endpoint.workload and peer.covers(other)):
+            self.warnings.add(f"the labels of {endpoint} also select {', '.join(others[:5])}; give it one of its own")
+        return peer
+
+    def _selectors(self, namespace: str) -> dict[str, _Peer]:
+        """By workload, the stable labels that all of its Pods have."""
+        common: dict[str, set[tuple[str, str]]] = {}
+        for workload, labels in self._labels_in(namespace):
+            stable = {pair for pair in labels.items() if not _VOLATILE.fullmatch(pair[0])}
+            common[workload] = common.get(workload, stable) & stable
+        return {workload: _Peer(namespace, tuple(sorted(labels))) for workload, labels in common.items()}
+
+    def policies(self) -> Iterator[dict[str, Any]]:
+        """The one that denies comes last, so that nothing that was seen is cut while they are applied."""
+        for workload, own in sorted(self.selectors(self.namespace).items()):
+            if rules := {direction: list(self._rules(workload, direction)) for name, direction in self.rules if name == workload}:
+                yield self._policy(truncate_with_hash(f"allow-{workload}", LONGEST_NAME), own, dict(sorted(rules.items(), reverse=True)))
+            else:
+                self.warnings.add(f"{self.namespace}/{workload} was in no connection, so it is isolated")
+        yield self._policy("deny-the-rest", _Peer(self.namespace), {})
+
+    def _policy(self, name: str, own: _Peer, rules: Mapping[str, object]) -> dict[str, Any]:
+        metadata, spec = {"name": name, "namespace": self.namespace}, {"policyTypes": ["Ingress", "Egress"], **rules}
+        return {
+            "apiVersion": "networking.k8s.io/v1",
+            "kind": "NetworkPolicy",
+            "metadata": metadata,
+            "spec": own.manifest(self.namespace) | spec,
+        }
+
+    def _rules(self, workload: str, direction: str) -> Iterator[dict[str, Any]]:
+        by_ports = defaultdict(list)
+        for peer, ports in sorted(self.rules[workload, direction].items()):
+            by_ports[tuple(sorted(ports))].append(peer)
+        for sockets, peers in by_ports.items():
+            if (addresses := sum(bool(peer.address) for peer in peers)) > MANY_ADDRESSES:
+                self.warnings.add(f"{self.namespace}/{workload}: an {direction} rule lists {addresses} addresses; you may want a block")
+            yield {
+                "from" if direction == "ingress" else "to": [peer.manifest(self.namespace) for peer in peers],
+                "ports": [{"protocol": protocol.upper(), "port": port} for protocol, port in sockets],
+            }
+
+    def expectations(self) -> Iterator[str]:
+        selectors, sources = self.selectors(self.namespace), defaultdict[tuple[_Peer, Socket], set[_Peer]](set)
+        for (workload, direction), peers in self.rules.items():
+            for peer, sockets in peers.items():
+                source, target = (peer, selectors[workload]) if direction == "ingress" else (selectors[workload], peer)
+                for socket in sockets:
+                    sources[target, socket].add(source)
+        for (target, socket), allowed in sorted(sources.items()):
+            if not str(target):
+                continue
+            where = f"{f'[{target}]' if ':' in target.address else target}:{socket[1]}/{socket[0]}"
+            yield from (f"{source} may reach {where}" for source in sorted(allowed) if str(source) and source != target)
+            wider = any(other != target and port == socket and other.covers(target) for other, port in sources)
+            if target.namespace == self.namespace and all(map(str, allowed)) and not wider:
+                yield f"anybody else may not reach {where}"
+        for own in sorted(set(selectors.values())):
+            if str(own) and not any(target.covers(own) for target, _ in sources):
+                yield f"anybody may not reach {own}"
+
+
+def suggest(namespace: str, flows: Iterable[Flow], labels_in: Callable[[str], Iterable[tuple[str, Mapping[str, str]]]]) -> Suggestion:
+    """*labels_in* returns workload and labels of each Pod of a Namespace."""
+    draft, flows = _Draft(namespace, labels_in), list(flows)
+    decided = {(flow.source.group, flow.destination.group, flow.protocol, flow.port) for flow in flows if flow.verdict != "sent"}
+    for flow in flows:
+        unconfirmed = (flow.source.group, flow.destination.group, flow.protocol, flow.port) not in decided
+        if unconfirmed and flow.port:
+            draft.warnings.add(f"{flow.source} -> {flow.destination}:{flow.port} is allowed, although its arrival was not seen")
+        if (flow.verdict == "allowed" or unconfirmed) and not flow.local:
+            draft.add(flow)
+    policies = yaml.safe_dump_all(draft.policies(), sort_keys=False)
+    return Suggestion(policies, "".join(f"{line}\n" for line in draft.expectations()), sorted(draft.warnings))

@@ -1,0 +1,186 @@
+"""The views of the map, from the cluster down to one port."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from contextlib import suppress
+from typing import Any
+
+import msgspec
+import yaml
+
+from ovnloom.plugins.page.items import Item, counted, in_order, item, items, workload
+from ovnloom.plugins.page.model import (
+    BY_WORD,
+    NETWORK_KINDS,
+    NODES,
+    PODS,
+    POLICIES,
+    POOLS,
+    SUBNETS,
+    Cluster,
+    Node,
+    Pod,
+    Policy,
+    PolicySpec,
+    Resource,
+    unknown,
+)
+from ovnloom.sdk import names
+from ovnloom.sdk.kubernetes import NAMESPACES, Object, workload_of
+from ovnloom.sdk.selectors import matches
+from ovnloom.sdk.services import SERVICES, Service
+
+MAX_ITEMS = 600  # of a section, and of the map
+# By kind, the fields of its spec that name another object. On the map, `True` puts that one first: from Vpcs to physical networks.
+_REFERENCES = {
+    "Vpc": [("extraExternalSubnets", "subnet", False), ("vpcPeerings", "vpc", False)],
+    "Subnet": [("vpc", "vpc", True), ("vlan", "vlan", False), ("gatewayNode", "node", False)],
+    "Vlan": [("provider", "providernetwork", False)],
+    "VpcNatGateway": [("subnet", "subnet", True), ("externalSubnets", "subnet", False)],
+    "VpcEgressGateway": [("vpc", "vpc", True), ("internalSubnet", "subnet", True), ("externalSubnet", "subnet", False)],
+}
+Fact = tuple[str, str, str]  # label, text, and the id of a view
+
+
+class Section(msgspec.Struct):
+    title: str
+    items: list[Item]
+    total: int
+
+
+class View(msgspec.Struct):
+    """*map* and *links* are drawn. Where there are flows, the browser draws those."""
+
+    item: Item
+    facts: list[Fact] = []
+    sections: list[Section] = []
+    map: list[Item] = []
+    links: list[tuple[str, str]] = []
+    spec: str = ""
+
+
+def view(cluster: Cluster, address: str) -> View:
+    """Raises ``Refused``."""
+    match address.split("/"):
+        case [""]:
+            return _cluster(cluster)
+        case ["network"]:
+            return _network(cluster)
+        case ["namespace", name]:
+            return _namespace(cluster, name)
+        case ["workload", namespace, name] if pods := cluster.workloads(namespace).get(name):
+            return View(workload(namespace, name, pods), sections=[*_section("Pods", _cards(cluster, pods)), *_selecting(cluster, pods[0])])
+        case [word, *namespaces, name] if word in BY_WORD:
+            obj = cluster.get(BY_WORD[word], "/".join(namespaces), name)
+            return _details(cluster, item(cluster, BY_WORD[word], obj), obj)
+    raise unknown(address)
+
+
+def _section(title: str, cards: Iterable[Item]) -> Iterator[Section]:
+    if ordered := in_order(cards):
+        yield Section(title, ordered[:MAX_ITEMS], len(ordered))
+
+
+def _cards(cluster: Cluster, pods: Iterable[Pod]) -> list[Item]:
+    return [item(cluster, PODS, pod) for pod in pods]
+
+
+def _cluster(cluster: Cluster) -> View:
+    namespaces = items(cluster, NAMESPACES)
+    others = [card for kind in (*NETWORK_KINDS, POOLS, NODES, SERVICES) for card in items(cluster, kind) if card.problem]
+    pods = [pod for namespace in namespaces for pod in cluster.unhealthy_pods(namespace.name)]
+    sizes = [counted(number, kind.kind) for kind in (PODS, SERVICES, NODES, SUBNETS) if (number := len(cluster.all(kind)))]
+    note = " · ".join(sizes) if namespaces else "You may not list the Pods of any Namespace."
+    sections = [*_section("Needs attention", others + _cards(cluster, pods)), *_section("Namespaces", namespaces)]
+    return View(Item("", "Cluster", "Cluster", note=note), sections=sections)
+
+
+def _namespace(cluster: Cluster, name: str) -> View:
+    card = item(cluster, NAMESPACES, cluster.get(NAMESPACES, "", name))
+    sections = [
+        *_section("Workloads", (workload(name, *one) for one in cluster.workloads(name).items())),
+        *_section("Services", items(cluster, SERVICES, name)),
+        *_section("NetworkPolicies", items(cluster, POLICIES, name)),
+    ]
+    return View(card, sections=sections)
+
+
+def _network(cluster: Cluster) -> View:
+    cards = {card.id: card for kind in (*NETWORK_KINDS, NODES) for card in items(cluster, kind)}
+    links = [link for link in _links(cluster) if cards.keys() >= set(link)][:MAX_ITEMS]
+    sections = [one for kind in (NODES, *NETWORK_KINDS) for one in _section(f"{kind.kind}s", items(cluster, kind))]
+    note = "From each Vpc to its Subnets, gateways and physical networks" if cards else "You may not list Vpcs, Subnets or Nodes."
+    drawn = [cards[end] for end in sorted({end for link in links for end in link})]
+    return View(Item("network", "Network", "Topology", note=note), sections=sections, map=drawn, links=links)
+
+
+def _links(cluster: Cluster) -> Iterator[tuple[str, str]]:
+    for kind in NETWORK_KINDS:
+        for obj in sorted(cluster.all(kind), key=lambda obj: obj.metadata.name):
+            own = item(cluster, kind, obj).id
+            for field, word, first in _REFERENCES.get(kind.kind, ()):
+                value = obj.spec.get(field) or ()
+                for one in value.split(",") if isinstance(value, str) else value:
+                    name = one.get("remoteVpc", "") if isinstance(one, dict) else one.partition(":")[0].strip()
+                    yield (f"{word}/{name}", own) if first else (own, f"{word}/{name}")
+
+
+def _details(cluster: Cluster, card: Item, obj: Object) -> View:
+    shown, pods = View(card), list[Pod]()
+    match obj:
+        case Pod():
+            shown.facts, shown.sections = [fact for fact in _ports(cluster, obj) if fact[1]], [*_selecting(cluster, obj)]
+        case Service():
+            shown.facts = [("Type", obj.spec.type, ""), *(("External address", one.ip, "") for one in obj.status.load_balancer.ingress)]
+            shown.facts += [("Port", f"{port.port}/{port.protocol.lower()} → {port.target_port}", "") for port in obj.spec.ports]
+            pods = [pod for pod in cluster.all(PODS, card.namespace) if _selects(obj, pod.metadata.labels)]
+        case Policy():
+            shown.spec = _yaml(msgspec.json.decode(obj.spec))
+            pods = [pod for pod in cluster.all(PODS, card.namespace) if _selects(obj, pod.metadata.labels)]
+        case Node():
+            pods = [pod for pod in cluster.all(PODS) if pod.spec.node_name == card.name]
+        case Resource():
+            shown.spec = _yaml(obj.spec)
+            cards = {one.id: one for kind in (*NETWORK_KINDS, NODES) for one in items(cluster, kind)}
+            shown.links = [link for link in _links(cluster) if card.id in link and cards.keys() >= set(link)][:MAX_ITEMS]
+            shown.map = [cards[end] for end in sorted({end for link in shown.links for end in link})]
+            if card.kind in (SUBNETS.kind, POOLS.kind):
+                shown.facts = [("Addresses", "Who has which", f"addresses/{card.id}")]
+            if card.kind == SUBNETS.kind:
+                pods = [pod for pod in cluster.all(PODS) if pod.metadata.annotations.get(names.LOGICAL_SWITCH) == card.name]
+    shown.sections += _section("Pods", _cards(cluster, pods))
+    return shown
+
+
+def _yaml(spec: Mapping[str, Any]) -> str:
+    text = yaml.safe_dump({"spec": spec}, sort_keys=False, allow_unicode=True)
+    return text if len(text) < 20_000 else f"{text[:20_000]}…"
+
+
+def _ports(cluster: Cluster, pod: Pod) -> Iterator[Fact]:
+    meta, node, suffix = pod.metadata, pod.spec.node_name, names.ALLOCATED.removeprefix(names.DEFAULT_PROVIDER)
+    yield "Workload", workload_of(pod), f"workload/{meta.namespace}/{workload_of(pod)}"
+    yield "Node", node, f"node/{node}" if cluster.find(NODES, "", node) else ""
+    for provider in (key.removesuffix(suffix) for key in meta.annotations if key.endswith(suffix)):
+        keys: Sequence[str] = (names.IP_ADDRESS, names.MAC_ADDRESS, names.LOGICAL_SWITCH)
+        address, mac, subnet = (meta.annotations.get(names.annotation_for(provider, key), "")[:300] for key in keys)
+        yield "Port", names.port_of(meta, provider), ""
+        yield "Address", address, ""
+        yield "MAC", mac, ""
+        yield "Subnet", subnet, f"subnet/{subnet}" if cluster.find(SUBNETS, "", subnet) else ""
+
+
+def _selecting(cluster: Cluster, pod: Pod) -> Iterator[Section]:
+    namespace, labels = pod.metadata.namespace, pod.metadata.labels
+    yield from _section("Services", (item(cluster, SERVICES, one) for one in cluster.all(SERVICES, namespace) if _selects(one, labels)))
+    policies = (item(cluster, POLICIES, one) for one in cluster.all(POLICIES, namespace) if _selects(one, labels))
+    yield from _section("NetworkPolicies", policies)
+
+
+def _selects(obj: Service | Policy, labels: Mapping[str, str]) -> bool:
+    if isinstance(obj, Service):
+        return bool(obj.spec.selector) and obj.spec.selector.items() <= labels.items()
+    with suppress(ValueError):
+        return matches(msgspec.json.decode(obj.spec, type=PolicySpec).pod_selector, labels)
+    return True  # as the plugin acl takes a selector that it cannot read

@@ -1,0 +1,124 @@
+// Flows as a table, and one flow with the rule that decided.
+import { useEffect, useRef } from "preact/hooks";
+import { type Answer, type Query, href, url, useAnswer } from "./api";
+import { Facts, Form, Link, Notice, Pending, Select, Table, Title, fullName } from "./parts";
+
+export type Endpoint = { kind: string; address: string; namespace?: string; name?: string; workload?: string };
+type Rule = { kind: string; direction: string; action: string; namespace?: string; name?: string; field?: string; isolation?: boolean; match?: string };
+export type Flow = {
+  time: number;
+  count: number;
+  source: Endpoint;
+  destination: Endpoint;
+  protocol: string;
+  port: number;
+  verdict: "allowed" | "dropped" | "sent";
+  reason?: string;
+  rules?: Rule[];
+  service?: Endpoint;
+  servicePort?: number;
+};
+export type List<T> = { items: T[]; omitted: number; warnings: string[] };
+
+export const FLOWS_OFF = "Turn on the plugin flows to see who talks to whom.";
+export const PERIODS = { 900: "15 minutes", 60: "minute", 3600: "hour", 86400: "day" };
+const TONES = { allowed: "good", dropped: "bad", sent: "warn" } as const;
+const REASONS: Record<string, string> = {
+  "policy": "A rule that has changed since then dropped it.",
+  "port security": "The packet has an address that its port may not use.",
+  "no endpoints": "The Service has no ready endpoint.",
+  "no route": "The Vpc has no route to the destination.",
+  "invalid connection state": "It belongs to no known connection. Request and reply may take different paths.",
+};
+
+const nameOf = (end: Endpoint) => fullName(end) || end.address;
+const viewOf = (object: Endpoint | Rule) =>
+  object.name && /^(Pod|Service|Node|NetworkPolicy|Subnet|Vpc)$/.test(object.kind) ? `${object.kind.toLowerCase()}/${fullName(object)}` : undefined;
+export const portOf = (flow: Flow) => (flow.port ? `${flow.port}/${flow.protocol}` : flow.protocol);
+const timeOf = (flow: Flow) => new Date(1000 * flow.time).toLocaleTimeString([], { hourCycle: "h23" });
+const deciding = (flow: Flow) => flow.rules?.filter((rule) => (rule.action === "allow") !== (flow.verdict === "dropped")) ?? [];
+export const causeOf = (flow: Flow) => deciding(flow).map((rule) => `${rule.kind} ${fullName(rule)}`).join(", ") || flow.reason;
+const keyOf = (flow: Flow) => [nameOf(flow.source), nameOf(flow.destination), flow.destination.address, portOf(flow), flow.reason ?? flow.verdict].join(" ");
+
+export const Warnings = ({ answer }: { answer: Answer<List<unknown>> }) => (
+  <>{answer.data?.warnings.map((warning) => <Notice tone="warn">Flows: {warning}.</Notice>)}</>
+);
+
+/** It takes the focus, because the link that opens it is far away. */
+export function FlowDetail({ flow, focus = true }: { flow: Flow; focus?: boolean }) {
+  const { source, destination, service } = flow, rules = deciding(flow), heading = useRef<HTMLHeadingElement>(null);
+  const [from, to] = [source, destination].map((end) => (end.kind !== "Node" && viewOf(end)) || end.address);
+  const otherwise = { allowed: "No policy restricts it.", sent: "It left its sender, but its arrival was not seen.", dropped: flow.reason };
+  useEffect(() => void (focus && heading.current?.focus()), []);
+  return (
+    <div class="stack">
+      <h2 ref={heading} tabindex={-1}>
+        {source.workload ?? nameOf(source)} → {destination.workload ?? nameOf(destination)} <span class={`badge ${TONES[flow.verdict]}`}>{flow.verdict}</span>
+      </h2>
+      {rules.map((rule) => [
+        <Notice tone={TONES[flow.verdict]}>
+          {rule.kind} <Link id={viewOf(rule)}>{fullName(rule)}</Link>{" "}
+          {rule.isolation
+            ? `isolates the ${rule.direction === "ingress" ? "destination" : "source"}, and no ${rule.direction} rule allows this connection.`
+            : `${rule.action}s it${rule.field ? ` by ${rule.field}` : ""}.`}
+        </Notice>,
+        rule.match && <pre>{rule.action} if {rule.match}</pre>,
+      ])}
+      {!rules.length && <Notice tone={TONES[flow.verdict]}>{REASONS[flow.reason ?? ""] ?? otherwise[flow.verdict]}</Notice>}
+      <Facts facts={[
+        ["From", nameOf(source), viewOf(source)],
+        ["To", nameOf(destination), viewOf(destination)],
+        ["Port", portOf(flow)],
+        ["Service", service ? `${nameOf(service)}:${flow.servicePort}` : "", service && viewOf(service)],
+        ["Seen", `${flow.count.toLocaleString()} ×, last at ${timeOf(flow)}`],
+      ]} />
+      {(flow.port > 0 || flow.protocol === "icmp") && (
+        <p><a class="button primary" href={href("why", { from, to, protocol: flow.protocol, port: `${flow.port || ""}` })}>Trace it</a></p>
+      )}
+    </div>
+  );
+}
+
+export function Flows({ query }: { query: Query }) {
+  const { namespace, pod, verdict, port, since = "900" } = query;
+  const address = url("flows", "flows", { namespace, pod, verdict, port, since, local: "false", limit: "200" });
+  const answer = useAnswer<List<Flow>>(address, true);
+  // By name, so that no row moves away under the pointer.
+  const flows = answer.data?.items.toSorted((a, b) => +!a.reason - +!b.reason || keyOf(a).localeCompare(keyOf(b))) ?? [];
+  const chosen = useRef<Flow | undefined>(undefined);
+  chosen.current = [...flows, chosen.current].find((flow) => flow && keyOf(flow) === query.flow);
+  return (
+    <>
+      <Title title="Flows" note="New connections and dropped packets, as the nodes see them" />
+      <Form path="flows" key={address}>
+        <label>Namespace<input name="namespace" defaultValue={namespace} /></label>
+        <label>Pod, workload or Service<input name="pod" defaultValue={pod} /></label>
+        <label>Port<input name="port" type="number" min="1" max="65535" defaultValue={port} /></label>
+        <Select label="Verdict" name="verdict" value={verdict} options={{ "": "any", allowed: "allowed", dropped: "dropped", sent: "sent" }} />
+        <Select label="In the last" name="since" value={since} options={PERIODS} />
+        <button class="primary">Filter</button>
+      </Form>
+      {answer.off ? <Notice>{FLOWS_OFF}</Notice> : <Pending answer={answer} />}
+      <Warnings answer={answer} />
+      {answer.data && (
+        <div class={chosen.current && "split"}>
+          <div class="panel stack">
+            {answer.data.omitted > 0 && <small>These are the latest. Filter to see the {answer.data.omitted.toLocaleString()} others.</small>}
+            {!flows.length ? <p>No such flows were seen.</p> : (
+              <Table head={["Verdict", "From", "To", "Port", "Decided by", "Count", "Last seen"]}>
+                {flows.map((flow) => (
+                  <tr key={keyOf(flow) + flow.source.address}>
+                    <td><a class={`badge ${TONES[flow.verdict]}`} href={href("flows", { ...query, flow: keyOf(flow) })}>{flow.verdict}</a></td>
+                    {[flow.source, flow.destination].map((end) => <td><Link id={viewOf(end)}>{nameOf(end)}</Link></td>)}
+                    {[portOf(flow) + (flow.source.address.includes(":") ? " (IPv6)" : ""), causeOf(flow), flow.count.toLocaleString(), timeOf(flow)].map((text) => <td>{text}</td>)}
+                  </tr>
+                ))}
+              </Table>
+            )}
+          </div>
+          {chosen.current && <div class="panel"><FlowDetail key={query.flow} flow={chosen.current} /></div>}
+        </div>
+      )}
+    </>
+  );
+}

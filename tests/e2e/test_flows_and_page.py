@@ -1,0 +1,225 @@
+"""A shop whose web tier cannot reach its database, as its owner and the cluster's owner see it: in the terminal and in Chromium."""
+
+from __future__ import annotations
+
+import json
+import subprocess
+import sys
+import time
+from collections.abc import Callable, Iterator
+from contextlib import AbstractContextManager
+from pathlib import Path
+
+import pytest
+import yaml
+
+from ovnloom.sandbox.cluster import in_lan, ko_argv
+from ovnloom.sandbox.command import CommandFailed
+from ovnloom.sdk.names import LOGICAL_SWITCH
+from tests.browser import Tab, opened
+from tests.e2e.cluster import AGNHOST, Cluster, Json, Pod, curl, namespace_spec, pod_of, pod_spec
+from tests.e2e.test_kubectl_ko import Ko, ko
+from tests.plugins.acl.words import network_policy
+
+__all__ = ["ko"]
+SHOP, BANK, TENANT = "shop", "billing", "--as=shop-owner"
+PORTS = {"web": 8080, "catalog": 8081, "checkout": 8082, "db": 5432, "cache": 6379, "payments": 8443}
+CALLS = {"web": ("catalog", "checkout", "db"), "catalog": ("db", "cache"), "checkout": ("db", "payments", "mailer")}
+MARKUP = "<img src=x onerror=alert(1)>"
+Pods = dict[str, Pod]
+
+
+def home(app: str) -> str:
+    return BANK if app == "payments" else SHOP
+
+
+def service(app: str, port: int) -> Json:
+    spec = {"selector": {"app": app}, "ports": [{"port": port}]}
+    return {"apiVersion": "v1", "kind": "Service", "metadata": {"name": app, "namespace": home(app)}, "spec": spec}
+
+
+def deployment(app: str, node: str) -> Json:
+    spec, labels = pod_spec(home(app), app, node=node, image=AGNHOST)["spec"], {"app": app}
+    spec["containers"][0] |= {"args": ["netexec", f"--http-port={PORTS[app]}"], "ports": [{"containerPort": PORTS[app]}]}
+    spec["containers"][0]["readinessProbe"]["httpGet"]["port"] = PORTS[app]
+    whole = {"selector": {"matchLabels": labels}, "template": {"metadata": {"labels": labels}, "spec": spec}}
+    return {"apiVersion": "apps/v1", "kind": "Deployment", "metadata": {"name": app, "namespace": home(app)}, "spec": whole}
+
+
+def db_access(*apps: str) -> Json:
+    rule = {"from": [{"podSelector": {"matchLabels": {"app": app}}} for app in apps], "ports": [{"port": 5432}]}
+    return network_policy("db-access", SHOP, podSelector={"matchLabels": {"app": "db"}}, ingress=[rule])
+
+
+def reaches(cluster: Cluster, client: Pod, app: str) -> bool:
+    try:
+        cluster.inside(client, *curl(cluster.get("service", app, home(app))["spec"]["clusterIP"], PORTS.get(app, 25), seconds=2))
+    except CommandFailed:
+        return False
+    return True
+
+
+def call_all(cluster: Cluster, pods: Pods) -> None:
+    for client, app in ((client, app) for client, apps in CALLS.items() for app in apps):
+        works = (client, app) not in (("web", "db"), ("checkout", "mailer"))
+        cluster.eventually(lambda: reaches(cluster, pods[client], app) == works, f"{client} to {app}: {works}")  # noqa: B023
+
+
+@pytest.fixture(scope="module")
+def pods(cluster: Cluster) -> Iterator[Pods]:
+    nodes = cluster.plan.nodes
+    cluster.create(namespace_spec(SHOP), namespace_spec(BANK), db_access("catalog", "checkout"), service("mailer", 25))
+    cluster.create(network_policy("only-https", BANK, ingress=[{"ports": [{"port": 8443}]}]))
+    cluster.create(
+        *(deployment(app, nodes[number // 2 % len(nodes)]) for number, app in enumerate(PORTS)), *map(service, PORTS, PORTS.values())
+    )
+    cluster.kubectl("-n", SHOP, "create", "rolebinding", "owner", "--clusterrole=view", "--user=shop-owner")
+    for app in PORTS:
+        cluster.wait("condition=Available", f"deployment/{app}", namespace=home(app))
+    found = {app: pod_of(cluster.all("pod", home(app), f"--selector=app={app}")[0]) for app in PORTS}
+    call_all(cluster, found)
+    yield found
+    cluster.delete("namespace", SHOP, BANK)
+
+
+@pytest.fixture
+def pictures(request: pytest.FixtureRequest, tmp_path: Path) -> Path:
+    return Path(request.config.getoption("--pictures", None) or tmp_path)
+
+
+def browser(*options: str) -> AbstractContextManager[Tab]:
+    return opened(sys.executable, "-m", "ovnloom.sandbox", "ko", *options)
+
+
+def test_why_does_web_not_reach_db(pods: Pods, pictures: Path) -> None:
+    with browser() as tab:
+        tab.open()
+        tab.link("Namespace shop").wait_for()
+        tab.check(pictures / "cluster")
+        tab.link("Namespace shop").click()
+        tab.link("web to db, dropped").click()
+        tab.shows("NetworkPolicy shop/db-access isolates the destination", "shop/db:5432")
+        tab.check(pictures / "map")
+        tab.page.reload()
+        tab.link("Trace it").click()
+        tab.shows("ingress: dropped by NetworkPolicy shop/db-access")
+        tab.check(pictures / "why")
+        tab.link("shop/db-access").click()
+        tab.shows("app: checkout", pods["db"].name)
+        tab.link(pods["db"].name).click()
+        tab.shows(f"{pods['db'].name}.shop", pods["db"].mac)
+        tab.check(pictures / "pod")
+
+        tab.link("What if?").click()
+        content = list(yaml.safe_dump(db_access("catalog", "web")).encode("utf-16"))
+        drag = "bytes => { const drag = new DataTransfer(); drag.items.add(new File([new Uint8Array(bytes)], 'p.yaml')); return drag }"
+        tab.page.get_by_label("Manifest").dispatch_event("drop", {"dataTransfer": tab.page.evaluate_handle(drag, content)})
+        tab.shows("cut shop/checkout → shop/db 5432/tcp", "opened shop/web → shop/db 5432/tcp")
+        tab.check(pictures / "what-if")
+
+        for link, text in (("Flows", "no endpoints"), ("Topology", "node1"), ("Addresses", "IPv"), ("ovn-default", pods["web"].mac)):
+            tab.link(link).click()
+            tab.shows(text)
+            tab.check(pictures / link.lower())
+
+
+def test_a_tenant_with_the_keyboard(pods: Pods, cluster: Cluster, pictures: Path) -> None:
+    with browser(TENANT) as tab:
+        keys = tab.page.keyboard
+        tab.open()
+        tab.shows("Other Namespaces")
+        keys.type("/sho")
+        tab.page.get_by_role("option", name="shop Namespace").wait_for()
+        keys.type("p")
+        tab.page.get_by_role("option", name="shop Namespace", selected=True).wait_for()
+        tab.check(pictures / "search")
+        keys.press("Enter")
+        tab.shows("checkout")
+
+        cluster.create(pod_spec(SHOP, "stuck", node=cluster.plan.nodes[0], notes={LOGICAL_SWITCH: MARKUP}))
+        for name in ("stuck 1 waiting for an address", "stuck waiting for an address"):  # its workload, then the Pod
+            tab.tab_to(tab.link(name))
+            keys.press("Enter")
+        tab.shows(MARKUP, LOGICAL_SWITCH, "blocked")
+        tab.check(pictures / "explain")
+        cluster.delete("pod", "stuck", namespace=SHOP)
+        tab.shows("does not exist")
+
+        tab.tab_to(tab.link("Why?"))
+        keys.press("Enter")
+        tab.tab_to(tab.page.get_by_role("combobox", name="From"))
+        for text, key in (("catalog", "Tab"), ("db", "Enter")):
+            keys.type(text)
+            keys.press(key)
+        tab.shows(":5432 (tcp): allowed", "allowed by NetworkPolicy shop/db-access", "It arrives from")
+        tab.check(pictures / "reply")
+        assert tab.page.evaluate("fetch('/api/v1/namespaces/shop/pods').then(answer => answer.status)") == 403
+
+
+def test_a_tenant_learns_no_other_name(pods: Pods, ko: Ko) -> None:
+    def answer(plugin: str, path: str, *user: str) -> str:
+        try:
+            return ko.cluster.kubectl(*user, "get", "--raw", f"/apis/{plugin}.ovnloom.io/v1/{path}")
+        except CommandFailed as failed:
+            return str(failed).replace(path, "")
+
+    address = pods["payments"].addresses[ko.cluster.families[0]]
+    asked = [("flows", f"{name}?namespace=shop") for name in ("flows", "connections", "totals", "suggestions")]
+    asked += [("flows", "questions"), ("flows", "flows?pod=payments"), ("page", "views"), ("page", "searches?text=ments")]
+    asked += [("page", "holders?id=subnet/ovn-default"), ("page", f"traces?from=shop/checkout&to={address}&port=22")]
+    for plugin, path in asked:
+        assert BANK in answer(plugin, path), path
+        own = answer(plugin, path, TENANT)
+        assert own.startswith(("{", "[")) and not any(name in own for name in (BANK, "payments", "only-https", "kube-system")), own
+    assert address not in answer("flows", "flows?pod=payments", TENANT)
+    for path in ("views?id=namespace/billing", "explanations?id=service/billing/payments", "traces?from=shop/web&to=billing/payments"):
+        assert "or you may not see it" in answer("page", path, TENANT)
+    assert "one end has to be" in answer("page", f"traces?from=192.0.2.1&to={address}&port=22", TENANT)
+    with pytest.raises(CommandFailed, match="only objects that you may list"):
+        foreign = json.dumps(network_policy("only-https", BANK))
+        ko.cluster.kubectl(TENANT, "create", "--raw", "/apis/page.ovnloom.io/v1/previews", "-f", "-", stdin=foreign)
+    assert "may not list the Pods of Namespace billing" in ko.refuses(TENANT, "flows", "-n", BANK)
+    assert "any Namespace" in ko.refuses("--as=stranger", "flows")
+
+
+def test_only_the_api_server_says_who_asks(cluster: Cluster) -> None:
+    pki, [server] = cluster.plan.pki, cluster.all("pod", "kube-system", "--selector=app=kube-ovn-page")
+    *_, address = curl(server["status"]["podIP"], 10674, "apis/page.ovnloom.io/v1/views")
+
+    def status(*options: str) -> str:
+        words = ("curl", "-skg", "--noproxy", "*", "-m20", "-o/dev/null", "-w%{http_code}", "-HX-Remote-User: admin", *options)
+        return subprocess.run(in_lan(cluster.plan, *words, address.replace("http", "https")), capture_output=True, text=True).stdout
+
+    assert status() == "000"
+    assert [status("--cert", f"{pki}/{name}.crt", "--key", f"{pki}/{name}.key") for name in ("proxy", "front-proxy")] == ["401", "200"]
+
+
+def test_a_drop_is_followed_live(pods: Pods, ko: Ko, record: Callable[[str, object], None]) -> None:
+    cluster, web, db = ko.cluster, pods["web"], pods["db"]
+    words = ko_argv(cluster.plan, "flows", "--pod", f"shop/{db.name}", "--verdict=dropped", "--since=1h", "--follow")
+    with subprocess.Popen(["timeout", "120", *words], stdout=subprocess.PIPE, text=True) as watch:
+        assert watch.stdout and f"shop/{web.name} -> shop/{db.name} 5432/tcp" in watch.stdout.readline()
+        cluster.inside(web, "bash", "-c", f"echo >/dev/udp/{db.addresses[cluster.families[0]]}/77")
+        sent, line = time.monotonic(), next(line for line in watch.stdout if " 77/udp" in line)
+        record("seconds until a drop is shown", round(time.monotonic() - sent, 2))
+        watch.terminate()
+    assert "NetworkPolicy shop/db-access: no ingress rule allows it" in line
+    flow = json.loads(ko.says("flows", "-n", SHOP, "--port=6379", "-o", "json").splitlines()[-1])
+    assert (flow["source"]["workload"], flow["service"]["name"], flow["verdict"]) == ("catalog", "cache", "allowed")
+
+
+def test_suggested_policies_allow_what_was_seen_and_nothing_else(pods: Pods, ko: Ko) -> None:
+    cluster, policies = ko.cluster, "shop-policies.yaml"
+    ko.says("flows", "suggest", "-n", SHOP)
+    assert "app=web may reach shop/app=db" not in (ko.folder / "shop-expectations.txt").read_text()
+    assert "add --force" in ko.refuses("flows", "suggest", "-n", SHOP)
+    assert "anybody else may not reach shop/app=db:5432/tcp" in ko.says("verify", "shop-expectations.txt", "-f", policies)
+    assert "none would be cut" in ko.says("plan", "-f", policies)
+    (ko.folder / "less.json").write_text(json.dumps(db_access("catalog")), encoding="utf-16")
+    assert "- shop/checkout -> shop/db 5432/tcp: " in ko.says("plan", "-f", "less.json")
+
+    cluster.kubectl("apply", "-f", str(ko.folder / policies))
+    cluster.eventually(lambda: "Nothing changes" in ko.says("plan", "-f", policies), "the policies")
+    cluster.northbound("--wait=hv", "sync")
+    call_all(cluster, pods)
+    assert not reaches(cluster, pods["web"], "cache") and not reaches(cluster, pods["catalog"], "payments")

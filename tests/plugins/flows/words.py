@@ -1,0 +1,15 @@
+from __future__ import annotations
+
+from typing import Any
+
+from ovnloom.plugins.flows.model import Endpoint, Flow
+
+
+def end(text: str) -> Endpoint:
+    """``NAMESPACE/WORKLOAD`` or an address."""
+    namespace, _, name = text.rpartition("/")
+    return Endpoint("Pod", "10.16.0.9", namespace, f"{name}-1", name) if namespace else Endpoint("Address", text)
+
+
+def flow(source: str = "shop/web", destination: str = "shop/db", port: int = 80, *, at: float = 100.0, **more: Any) -> Flow:
+    return Flow(at, at, 1, end(source), end(destination), port=port, **{"protocol": "tcp", "verdict": "allowed", **more})
