@@ -18,7 +18,7 @@ class PluginOffError(CommandError):
 
 class Parser(argparse.ArgumentParser):
     def error(self, message: str) -> NoReturn:
-        raise UsageError(message)
+        raise UsageError(message + ("; options of kubectl, such as --as, go before the verb" if "arguments: --" in message else ""))
 
 
 def api_path(plugin: str, resource: str, query: Mapping[str, Any]) -> str:

@@ -25,6 +25,7 @@ def flows(cluster: Cluster, words: list[str]) -> None:
         return
     parser = Parser("kubectl ko flows", description="Shows new connections and dropped packets. See also: kubectl ko flows suggest -h")
     parser.add_argument("-n", "--namespace", help="one end is in this Namespace; default: all that you may see")
+    parser.add_argument("-A", "--all-namespaces", dest="namespace", action="store_const", const=None, help="the default")
     parser.add_argument("--pod", metavar="[NAMESPACE/]NAME", help="one end is this Pod, workload or Service")
     parser.add_argument("--verdict", choices=("allowed", "dropped", "sent"), type=str.lower)
     parser.add_argument("--port", type=int, help="of the destination or its Service")
@@ -111,5 +112,5 @@ def suggest(cluster: Cluster, words: list[str]) -> None:
     except OSError as error:
         raise CommandError(f"{error.filename}: {error.strerror}") from None
     sys.stderr.writelines(f"note: {warning}\n" for warning in answer["warnings"])
-    print(f"wrote {policies} and {expectations}. Before you apply the policies:")
+    print(f"wrote {policies} and {expectations}. Existing policies still count. Check these on the page, or with:")
     print(f"  kubectl ko verify {expectations} -f {policies}\n  kubectl ko plan -f {policies}")

@@ -49,7 +49,7 @@ VERBS = {
     ),
     "explain": from_ovnloom("explain", "KIND/NAMESPACE/NAME", "how far an object is on its way into the network, and what blocks it"),
     "trace": Verb(trace, "SRC DST[:PORT] [--proto PROTOCOL] [-o json]", "what becomes of a request and its reply"),
-    "flows": Verb(flows, "[-n NAMESPACE] [-f]|suggest -n NAMESPACE", "real connections and drops; policies from them", own_help=False),
+    "flows": Verb(flows, "[-n NAMESPACE] [-f] | suggest -n NAMESPACE", "real connections and drops; policies from them", own_help=False),
     "page": Verb(page, "[--port PORT]", "the map of the network, in your browser", own_help=False),
     "ovn-trace": Verb(ovn_trace, "SRC ADDRESS [MAC] PACKET", "every table of it: icmp, tcp PORT, udp PORT, arp request or arp reply"),
     "tcpdump": Verb(tcpdump, "NAMESPACE/POD ARGS…", "what a pod sends and receives"),

@@ -169,7 +169,7 @@ class FlowsApi:
         collector, warnings = self._collector, list(self._rules.problems.values())
         nodes = {node.metadata.name for node in self._caches[NODES].all() if CHASSIS in node.metadata.annotations}
         if silent := sorted(nodes.difference(collector.nodes)):
-            which = f": {', '.join(silent[:5])}; see the log of kube-ovn-cni there" if rights.may_list("nodes") else ""
+            which = f": {', '.join(silent[:5])}; if that lasts, see the log of kube-ovn-cni there" if rights.may_list("nodes") else ""
             warnings.append(f"{len(silent)} of {len(nodes)} nodes do not report flows{which}")
         if collector.lost_at > time.time() - 300:
             warnings.append("samples were lost in the last 5 minutes, so counts are too low and rare flows may be missing")
@@ -178,8 +178,8 @@ class FlowsApi:
     def _gaps(self, rights: Rights) -> list[str]:
         """Why the record may be incomplete."""
         collector = self._collector
-        minutes = int(time.time() - collector.started) // 60
-        gaps = [f"the record covers {minutes // 60} h {minutes % 60} min; connections that were opened before are not in it"]
+        started = time.strftime("%Y-%m-%d %H:%M UTC", time.gmtime(collector.started))
+        gaps = [f"the record begins at {started}; connections that were opened before are not in it"]
         if collector.lost:
             gaps.append(
                 f"{collector.lost} samples of the cluster were beyond the limits; the setting `rate` of the plugin flows raises them"

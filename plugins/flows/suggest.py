@@ -154,6 +154,8 @@ def suggest(namespace: str, flows: Iterable[Flow], labels_in: Callable[[str], It
         unconfirmed = (flow.source.group, flow.destination.group, flow.protocol, flow.port) not in decided
         if unconfirmed and flow.port:
             draft.warnings.add(f"{flow.source} -> {flow.destination}:{flow.port} is allowed, although its arrival was not seen")
+        if flow.verdict == "dropped":
+            draft.warnings.add(f"what was only dropped stays dropped: see `kubectl ko flows -n {namespace} --verdict dropped`")
         if (flow.verdict == "allowed" or unconfirmed) and not flow.local:
             draft.add(flow)
     policies = yaml.safe_dump_all(draft.policies(), sort_keys=False)

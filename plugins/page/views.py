@@ -31,6 +31,7 @@ from ovnloom.sdk.kubernetes import NAMESPACES, Object, workload_of
 from ovnloom.sdk.selectors import matches
 from ovnloom.sdk.services import SERVICES, Service
 
+MAX_MANIFEST = 20_000  # bytes
 MAX_ITEMS = 600  # of a section, and of the map
 # By kind, the fields of its spec that name another object. On the map, `True` puts that one first: from Vpcs to physical networks.
 _REFERENCES = {
@@ -57,7 +58,7 @@ class View(msgspec.Struct):
     sections: list[Section] = []
     map: list[Item] = []
     links: list[tuple[str, str]] = []
-    spec: str = ""
+    manifest: str = ""
 
 
 def view(cluster: Cluster, address: str) -> View:
@@ -136,12 +137,12 @@ def _details(cluster: Cluster, card: Item, obj: Object) -> View:
             shown.facts += [("Port", f"{port.port}/{port.protocol.lower()} → {port.target_port}", "") for port in obj.spec.ports]
             pods = [pod for pod in cluster.all(PODS, card.namespace) if _selects(obj, pod.metadata.labels)]
         case Policy():
-            shown.spec = _yaml(msgspec.json.decode(obj.spec))
+            shown.manifest = _manifest(card, msgspec.json.decode(obj.spec))
             pods = [pod for pod in cluster.all(PODS, card.namespace) if _selects(obj, pod.metadata.labels)]
         case Node():
             pods = [pod for pod in cluster.all(PODS) if pod.spec.node_name == card.name]
         case Resource():
-            shown.spec = _yaml(obj.spec)
+            shown.manifest = _manifest(card, obj.spec)
             cards = {one.id: one for kind in (*NETWORK_KINDS, NODES) for one in items(cluster, kind)}
             shown.links = [link for link in _links(cluster) if card.id in link and cards.keys() >= set(link)][:MAX_ITEMS]
             shown.map = [cards[end] for end in sorted({end for link in shown.links for end in link})]
@@ -153,9 +154,12 @@ def _details(cluster: Cluster, card: Item, obj: Object) -> View:
     return shown
 
 
-def _yaml(spec: Mapping[str, Any]) -> str:
-    text = yaml.safe_dump({"spec": spec}, sort_keys=False, allow_unicode=True)
-    return text if len(text) < 20_000 else f"{text[:20_000]}…"
+def _manifest(card: Item, spec: Mapping[str, Any]) -> str:
+    if len(msgspec.json.encode(spec)) > MAX_MANIFEST:
+        return "# It is too large to show here."
+    metadata = {"name": card.name, **({"namespace": card.namespace} if card.namespace else {})}
+    whole = {"apiVersion": BY_WORD[card.kind.lower()].api_version, "kind": card.kind, "metadata": metadata, "spec": spec}
+    return yaml.safe_dump(whole, sort_keys=False, allow_unicode=True)
 
 
 def _ports(cluster: Cluster, pod: Pod) -> Iterator[Fact]:

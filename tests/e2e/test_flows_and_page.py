@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import re
 import subprocess
 import sys
 import time
@@ -12,11 +13,12 @@ from pathlib import Path
 
 import pytest
 import yaml
+from playwright.sync_api import expect
 
 from ovnloom.sandbox.cluster import in_lan, ko_argv
 from ovnloom.sandbox.command import CommandFailed
 from ovnloom.sdk.names import LOGICAL_SWITCH
-from tests.browser import Tab, opened
+from tests.browser import PATIENCE_MS, Tab, opened
 from tests.e2e.cluster import AGNHOST, Cluster, Json, Pod, curl, namespace_spec, pod_of, pod_spec
 from tests.e2e.test_kubectl_ko import Ko, ko
 from tests.plugins.acl.words import network_policy
@@ -94,9 +96,10 @@ def browser(*options: str) -> AbstractContextManager[Tab]:
 def test_why_does_web_not_reach_db(pods: Pods, pictures: Path) -> None:
     with browser() as tab:
         tab.open()
-        tab.link("Namespace shop").wait_for()
+        tab.page.get_by_role("group", name="Map").wait_for()
         tab.check(pictures / "cluster")
-        tab.link("Namespace shop").click()
+        tab.page.get_by_role("combobox", name="Search").fill("shop")
+        tab.page.get_by_role("option", name="shop Namespace").first.click()
         tab.link("web to db, dropped").click()
         tab.shows("NetworkPolicy shop/db-access isolates the destination", "shop/db:5432")
         tab.check(pictures / "map")
@@ -106,9 +109,18 @@ def test_why_does_web_not_reach_db(pods: Pods, pictures: Path) -> None:
         tab.check(pictures / "why")
         tab.link("shop/db-access").click()
         tab.shows("app: checkout", pods["db"].name)
+        tab.link("Try a change").click()
+        expect(tab.page.get_by_label("Manifest")).to_have_value(re.compile("kind: NetworkPolicy"), timeout=PATIENCE_MS)
+        tab.page.go_back()
         tab.link(pods["db"].name).click()
         tab.shows(f"{pods['db'].name}.shop", pods["db"].mac)
         tab.check(pictures / "pod")
+
+        tab.link("All flows").click()
+        tab.shows("Decided by")
+        tab.link("dropped").click()
+        tab.shows("isolates the destination")
+        tab.check(pictures / "flows")
 
         tab.link("What if?").click()
         content = list(yaml.safe_dump(db_access("catalog", "web")).encode("utf-16"))
@@ -117,7 +129,7 @@ def test_why_does_web_not_reach_db(pods: Pods, pictures: Path) -> None:
         tab.shows("cut shop/checkout → shop/db 5432/tcp", "opened shop/web → shop/db 5432/tcp")
         tab.check(pictures / "what-if")
 
-        for link, text in (("Flows", "no endpoints"), ("Topology", "node1"), ("Addresses", "IPv"), ("ovn-default", pods["web"].mac)):
+        for link, text in (("Topology", "node1"), ("Addresses", "IPv"), ("ovn-default", pods["web"].mac)):
             tab.link(link).click()
             tab.shows(text)
             tab.check(pictures / link.lower())

@@ -14,7 +14,7 @@ const TABS = { "": "Map", "network": "Topology", "flows": "Flows", "why": "Why?"
 function Content({ path, query }: { path: string; query: Query }) {
   if (path === "flows") return <Flows query={query} />;
   if (path === "why") return <Why query={query} />;
-  if (path === "what-if") return <WhatIf />;
+  if (path === "what-if") return <WhatIf id={query.id} />;
   if (path === "addresses") return <Pools />;
   if (path.startsWith("addresses/")) return <Holders id={path.replace("addresses/", "")} query={query} />;
   return <View id={path} query={query} />;

@@ -62,7 +62,7 @@ export function FlowDetail({ flow, focus = true }: { flow: Flow; focus?: boolean
             ? `isolates the ${rule.direction === "ingress" ? "destination" : "source"}, and no ${rule.direction} rule allows this connection.`
             : `${rule.action}s it${rule.field ? ` by ${rule.field}` : ""}.`}
         </Notice>,
-        rule.match && <pre>{rule.action} if {rule.match}</pre>,
+        rule.match && <div><small>The rule in OVN</small><pre>{rule.action} if {rule.match}</pre></div>,
       ])}
       {!rules.length && <Notice tone={TONES[flow.verdict]}>{REASONS[flow.reason ?? ""] ?? otherwise[flow.verdict]}</Notice>}
       <Facts facts={[
@@ -70,7 +70,7 @@ export function FlowDetail({ flow, focus = true }: { flow: Flow; focus?: boolean
         ["To", nameOf(destination), viewOf(destination)],
         ["Port", portOf(flow)],
         ["Service", service ? `${nameOf(service)}:${flow.servicePort}` : "", service && viewOf(service)],
-        ["Seen", `${flow.count.toLocaleString()} ×, last at ${timeOf(flow)}`],
+        ["Seen", `${flow.count > 1 ? `${flow.count.toLocaleString()} times, last` : "once,"} at ${timeOf(flow)}`],
       ]} />
       {(flow.port > 0 || flow.protocol === "icmp") && (
         <p><a class="button primary" href={href("why", { from, to, protocol: flow.protocol, port: `${flow.port || ""}` })}>Trace it</a></p>

@@ -31,7 +31,7 @@ function fitting(edges: Edge[]): [Box[], Edge[]] {
 
 function layout(boxes: Box[], edges: Edge[]) {
   const graph = new dagre.graphlib.Graph({ multigraph: true });
-  graph.setGraph({ rankdir: "LR", nodesep: 30, edgesep: 16, ranksep: 110, marginx: 10, marginy: 10 });
+  graph.setGraph({ rankdir: "LR", nodesep: 30, edgesep: 16, ranksep: 90, marginx: 10, marginy: 10 });
   for (const box of boxes) graph.setNode(box.id, { width: widthOf(box), height: HEIGHT });
   for (const edge of edges) graph.setEdge(edge.from.id, edge.to.id, { width: pillOf(edge) || 1, height: 24, labelpos: "c" }, edgeKey(edge));
   dagre.layout(graph);

@@ -49,12 +49,14 @@ export const Pending = ({ answer, doing = "Loading" }: { answer: Answer<unknown>
   answer.data ? null : <Notice tone={answer.error ? "bad" : ""}>{answer.error ?? `${doing}…`}</Notice>;
 
 export const Table = ({ head, children }: { head: string[]; children: ComponentChildren }) => (
-  <table>
-    <thead>
-      <tr>{head.map((title) => <th>{title}</th>)}</tr>
-    </thead>
-    <tbody>{children}</tbody>
-  </table>
+  <div class="scrolls" tabindex={0}>
+    <table>
+      <thead>
+        <tr>{head.map((title) => <th>{title}</th>)}</tr>
+      </thead>
+      <tbody>{children}</tbody>
+    </table>
+  </div>
 );
 
 export const Link = ({ id, children }: { id?: string; children: ComponentChildren }) =>

@@ -9,18 +9,19 @@ type Props = { item: Item; known: Item[]; query: Query };
 type FlowEdge = Edge & { cause?: string; flows: Flow[] };
 
 const MAX_DROPS = 6, MAX_ADDRESSES = 4;
-const ELSEWHERE: Record<string, string> = { Address: "Outside", Node: "Nodes", Pod: "Other Namespaces", Service: "Other Services" };
-const elsewhere = (kind: string): Box => ({ id: kind, kind, name: ELSEWHERE[kind]!, note: { Address: "any address", Node: "host network" }[kind] ?? "hidden from you", outer: true });
+const ELSEWHERE: Record<string, string> = { Address: "Other addresses", Node: "Nodes", Pod: "Other Namespaces", Service: "Other Services" };
+const elsewhere = (kind: string): Box => ({ id: kind, kind, name: ELSEWHERE[kind]!, note: { Address: "outside, or former Pods", Node: "host network" }[kind] ?? "hidden from you", outer: true });
 const compact = new Intl.NumberFormat("en", { notation: "compact" });
 
 export function ClusterTraffic({ item, known, query }: Props) {
   const answer = useAnswer<List<Total>>(url("flows", "totals", { since: query.since ?? "900", local: "false" }), true);
   const byId = new Map(known.map((one) => [one.id, one]));
+  const dropping = new Set(answer.data?.items.filter((one) => one.dropped && one.source === one.destination).map((one) => one.source));
   const box = (name: string, id = `namespace/${name}`): Box =>
-    Object.hasOwn(ELSEWHERE, name) ? elsewhere(name) : { id, kind: "Namespace", name, href: href(id), ...byId.get(id) };
+    Object.hasOwn(ELSEWHERE, name) ? elsewhere(name) : { id, kind: "Namespace", name, href: href(id), problem: dropping.has(name) ? "drops inside" : "", ...byId.get(id) };
   const edges = (answer.data?.items ?? []).map(({ source, destination, dropped, count }) => {
-    const from = box(source), to = box(destination), label = `${dropped ? "× " : ""}${compact.format(count)}`;
-    return { from, to, dropped, label, cause: "packets", href: from.href ?? to.href ?? href("flows"), flows: [] };
+    const from = box(source), to = box(destination), label = `${compact.format(count)} ${dropped ? "dropped" : "allowed"}`;
+    return { from, to, dropped, label, href: from.href ?? to.href ?? href("flows"), flows: [] };
   });
   return <Traffic {...{ item, query, answer, edges }} />;
 }
@@ -33,7 +34,7 @@ export function WorkloadTraffic({ item, known, query }: Props) {
   const byId = new Map([item, ...known].map((one) => [one.id, one]));
   const addresses = new Set(flows.flatMap((flow) => [flow.source, flow.destination]).filter((end) => end.kind === "Address").map((end) => end.address));
   const box = (end: Endpoint): Box => {
-    if (end.kind === "Address" && addresses.size <= MAX_ADDRESSES) return { ...elsewhere(end.kind), id: end.address, name: end.address, note: "outside" };
+    if (end.kind === "Address" && addresses.size <= MAX_ADDRESSES) return { ...elsewhere(end.kind), id: end.address, name: end.address, note: "address" };
     if (!end.namespace) return elsewhere(end.kind);
     const grouped = end.workload && item.id !== `pod/${end.namespace}/${end.name}`, outer = end.namespace !== namespace;
     const kind = grouped ? "Workload" : end.kind, name = grouped ? end.workload! : end.name!;
@@ -47,7 +48,7 @@ export function WorkloadTraffic({ item, known, query }: Props) {
     edges.get(key)!.flows.push(flow);
   }
   for (const edge of edges.values()) {
-    const ports = [...new Set(edge.flows.map((flow) => portOf(flow).replace("/tcp", "")))].sort();
+    const ports = [...new Set(edge.flows.map(portOf))].sort();
     edge.sent = edge.flows.every((flow) => flow.verdict === "sent");
     edge.label = (edge.dropped ? "× " : edge.sent ? "? " : "") + (ports.length > 2 ? `${ports.length} ports` : ports.join(", "));
   }
@@ -79,7 +80,7 @@ function Traffic(props: { item: Item; query: Query; answer: Answer<List<unknown>
                 <a key={edgeKey(edge)} class="card bad" href={edge.href}>
                   <span>
                     {edge.from.id === edge.to.id ? `Within ${edge.to.name}` : `${edge.from.name} → ${edge.to.name}`}{" "}
-                    <small>{edge.label?.slice(2)}{filter ? " · " : " "}{edge.cause}</small>
+                    <small>{edge.label}{edge.cause && ` · ${edge.cause}`}</small>
                   </span>
                 </a>
               ))}

@@ -7,7 +7,7 @@ import { ClusterTraffic, WorkloadTraffic } from "./traffic";
 import { END_KINDS, Explanation } from "./why";
 
 type Section = { title: string; items: Item[]; total: number };
-type Shown = { item: Item; facts: [string, string, string][]; sections: Section[]; map: Item[]; links: [string, string][]; spec: string };
+type Shown = { item: Item; facts: [string, string, string][]; sections: Section[]; map: Item[]; links: [string, string][]; manifest: string };
 
 const FIRST_CARDS = 20;
 
@@ -35,7 +35,7 @@ function Cards({ section: { title, items, total }, namespace }: { section: Secti
 export function View({ id, query }: { id: string; query: Query }) {
   const answer = useAnswer<Shown>(url("page", "views", { id }), true);
   if (!answer.data) return <><Title title={id.split("/").at(-1) || "Cluster"} /><Pending answer={answer} /></>;
-  const { item, facts, sections, map, links, spec } = answer.data;
+  const { item, facts, sections, map, links, manifest } = answer.data;
   const traffic = { item, query, known: sections.flatMap((section) => section.items) };
   const boxes = new Map(map.map((one) => [one.id, { ...one, href: href(one.id) }]));
   const explainable = !["Cluster", "Network", "Namespace", "Workload"].includes(item.kind);
@@ -47,10 +47,11 @@ export function View({ id, query }: { id: string; query: Query }) {
         <Title title={item.name} note={id.includes("/") ? <>{item.kind}{where}{item.note && ` · ${item.note}`}</> : item.note} />
         {END_KINDS.includes(item.kind) && item.kind !== "Service" && <a class="button" href={href("why", { from: id })}>Trace from here</a>}
         {END_KINDS.includes(item.kind) && <a class="button" href={href("why", { to: id })}>Trace to here</a>}
+        {manifest && <a class="button" href={href("what-if", { id })}>Try a change</a>}
         {explainable && !explained && <a class="button" href={href(id, { explain: "true" })}>Explain</a>}
       </div>
       {explained ? <Explanation key={item.problem} id={id} /> : explainable && item.problem && <Notice tone="warn">{item.problem}</Notice>}
-      {(facts.length > 0 || spec) && <div class="panel stack">{facts.length > 0 && <Facts facts={facts} />}{spec && <pre>{spec}</pre>}</div>}
+      {(facts.length > 0 || manifest) && <div class="panel stack">{facts.length > 0 && <Facts facts={facts} />}{manifest && <pre>{manifest}</pre>}</div>}
       {!id && <ClusterTraffic {...traffic} />}
       {["Namespace", "Workload", "Pod", "Service"].includes(item.kind) && item.note && <WorkloadTraffic {...traffic} />}
       {links.length > 0 && <Graph edges={links.map(([from, to]) => ({ from: boxes.get(from)!, to: boxes.get(to)! }))} empty="" />}

@@ -1,6 +1,6 @@
 // The answer of `plan` for a manifest.
 import { useRef, useState } from "preact/hooks";
-import { type Answer, ApiError, request, url } from "./api";
+import { type Answer, ApiError, request, url, useAnswer } from "./api";
 import { FLOWS_OFF } from "./flows";
 import { Notice, Pending, Select, Table, Title } from "./parts";
 import { ObjectName } from "./why";
@@ -54,14 +54,16 @@ const Planned = ({ plan: { requested, rows, totalRows, problems, notes, connecti
       {requested.map(({ action, object }) => <p><span class="badge">{action ?? "unchanged"}</span> <ObjectName name={object} link={action !== "create"} /></p>)}
       {notes.map((text) => <small>{text}</small>)}
       <h2>Rows in OVN <span class="muted">{totalRows}</span></h2>
-      {rows.length > 0 && (
+      {rows[0]?.key && (
         <Table head={["Action", "Row"]}>{rows.map((row) => <tr><td>{row.action}</td><td>{row.table} <small>{row.key}</small></td></tr>)}</Table>
       )}
     </section>
   </>
 );
 
-export function WhatIf() {
+/** It starts with the manifest of the object whose view has this `id`. */
+export function WhatIf({ id }: { id?: string }) {
+  const start = useAnswer<{ manifest: string }>(id && url("page", "views", { id })).data?.manifest;
   const form = useRef<HTMLFormElement>(null), text = useRef<HTMLTextAreaElement>(null), latest = useRef(0);
   const [answer, setAnswer] = useState<Answer<Plan>>();
   const submit = async (event: Event) => {
@@ -84,7 +86,7 @@ export function WhatIf() {
       <Title title="What if?" note="See what a manifest would change. Nothing is applied." />
       <div class="halves" onDragOver={(event) => event.preventDefault()} onDrop={(event) => take(event, event.dataTransfer?.files)}>
         <form class="panel stack" ref={form} onSubmit={submit}>
-          <label>Manifest<textarea ref={text} name="manifest" rows={20} required spellcheck={false} placeholder="Drop a file here, or paste YAML" /></label>
+          <label>Manifest<textarea ref={text} name="manifest" defaultValue={start ?? ""} rows={20} required spellcheck={false} placeholder="Drop a file here, or paste YAML" /></label>
           <label>Or choose files<input type="file" multiple onChange={(event) => take(event, event.currentTarget.files)} /></label>
           <div class="row">
             <label class="wide">Namespace, for objects that name none<input name="namespace" placeholder="default" /></label>

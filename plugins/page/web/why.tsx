@@ -34,7 +34,9 @@ export function ObjectName({ name, link = true }: { name: string; link?: boolean
 const stops = (step: Step) => step.dropped || (step.verdict ?? "allowed") !== "allowed";
 
 function Path({ title, steps }: { title: string; steps: Step[] }) {
-  const notable = steps.filter((step, index) => step.cause || step.note || step.message || stops(step) || index === 0 || index === steps.length - 1);
+  const tells = (step: Step) => step.cause || step.note || step.message || stops(step);
+  const told = (step: Step) => steps.some((other) => tells(other) && other.stage === step.stage && other.place === step.place);
+  const notable = steps.filter((step, index) => tells(step) || ((index === 0 || index === steps.length - 1) && !told(step)));
   const end = notable.findIndex(stops);
   return (
     <section class="panel" aria-label={title}>
