@@ -13,7 +13,7 @@ from typing import NamedTuple
 __all__ = [
     "CONTROLLER", "ERROR", "FLOW_MOD", "FLOW_REMOVED", "HELLO", "MULTIPART_REPLY", "PACKET_IN",
     "Bits", "Flow", "Match", "actions_of", "add", "ask_meters", "controller", "delete", "delete_meter", "hear_of_packets", "message",
-    "meter_drops", "note", "packet_in", "pop", "push", "receive", "resubmit", "set_field", "set_meter",
+    "meter_counts", "note", "packet_in", "pop", "push", "receive", "resubmit", "set_field", "set_meter",
 ]  # fmt: skip
 
 HELLO, ERROR, ECHO_REQUEST, ECHO_REPLY, EXPERIMENTER, FLOW_REMOVED, PACKET_OUT = 0, 1, 2, 3, 4, 11, 13
@@ -149,12 +149,12 @@ def ask_meters() -> bytes:
     return message(_MULTIPART_REQUEST, struct.pack("!H6xI4x", 9, _NOBODY))
 
 
-def meter_drops(reply: bytes) -> Iterator[tuple[int, int]]:
-    """Each meter in a ``MULTIPART_REPLY`` to ``ask_meters``, with the packets that exceeded its first band."""
+def meter_counts(reply: bytes) -> Iterator[tuple[int, int, int]]:
+    """Each meter in a ``MULTIPART_REPLY`` to ``ask_meters``, with all its packets and those that exceeded its first band."""
     start = 8
     while start < len(reply):
-        meter, length = struct.unpack_from("!IH", reply, start)
-        yield meter, int.from_bytes(reply[start : start + length][40:48], "big")
+        meter, length, packets = struct.unpack_from("!IH10xQ", reply, start)
+        yield meter, packets, int.from_bytes(reply[start : start + length][40:48], "big")
         start += length
 
 

@@ -39,6 +39,26 @@ class _Tapper:
         """Each flow is tapped by itself."""
 
 
+class _Losses:
+    """What the meters have dropped, and what they have passed but the switch's queues have not."""
+
+    def __init__(self) -> None:
+        self.awaited = 0  # packets that had passed at the last reading, less those received
+        self._counts: dict[int, tuple[int, int]] = {}
+
+    def read(self, statistics: bytes) -> int:
+        """Returns how many more are lost."""
+        lost = max(0, self.awaited)
+        self.awaited -= lost
+        for meter, packets, dropped in openflow.meter_counts(statistics):
+            before = self._counts.get(meter, (packets, dropped))
+            if meter in taps.METERS:
+                self._counts[meter] = packets, dropped
+                lost += (new := max(0, dropped - before[1]))  # a meter that is set anew counts from zero
+                self.awaited += max(0, packets - before[0] - new)
+        return lost
+
+
 class Sampler:
     """*folder* has the sockets of Open vSwitch."""
 
@@ -83,21 +103,20 @@ class Sampler:
             await asyncio.sleep(RECONNECT)
 
     async def _receive(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
-        """A meter that drops also lets packets through, so its count is read a second after a packet."""
+        """A meter that drops also lets packets through, so its count is read within two seconds after one."""
         loop, install = asyncio.get_running_loop(), taps.installation(self._rate) + openflow.ask_meters()
         writer.write(openflow.message(openflow.HELLO) + openflow.hear_of_packets(taps.CONTROLLER_ID) + install)
-        drops, asks_at = dict[int, int](), 0.0
+        losses, asks_at = _Losses(), 0.0
         try:
             while True:
                 kind, body = await openflow.receive(reader, writer)
                 if kind == openflow.PACKET_IN:
+                    losses.awaited -= 1
                     self._count(samples.read(*openflow.packet_in(body)))
                     if asks_at < loop.time() + 1:
                         loop.call_at(asks_at := loop.time() + 2, writer.write, openflow.ask_meters())
                 elif kind == openflow.MULTIPART_REPLY:
-                    now = {meter: count for meter, count in openflow.meter_drops(body) if meter in taps.METERS}
-                    self._lose(sum(max(0, count - drops.get(meter, count)) for meter, count in now.items()))
-                    drops |= now
+                    self._lose(losses.read(body))
                 elif kind == openflow.FLOW_REMOVED:  # ovn-controller has started
                     writer.write(install)
                 elif kind == openflow.ERROR and body[:4] != _METER_EXISTS:

@@ -50,7 +50,7 @@ PATTERNS += [Pattern({}, table=table) for table in TABLES.values() if table not 
 
 CONTROLLER_ID = 0x6F6C
 GROUPS = 16  # of ports. Each has its own meters, so that a busy Pod hides the flows of few others
-BURST_SECONDS = 50
+BURST = 250  # packets. The switch queues 1,024 for all controllers, so a Pod's burst must leave room for ovn-controller's
 METERS = range(0x6F6C0000, 0x6F6C0000 + 2 * GROUPS)
 _PASSED, _DROPPED, _COPY_PASSED, _COPY_DROPPED = _OWN_TABLES = 241, 242, 243, 244  # OVN does not use them
 _COOKIE, _MARK = 0x6F766E6C6F6F6D06, openflow.note(b"flows1")
@@ -86,7 +86,7 @@ def tapped(flow: Update) -> bytes:
 def installation(rate: int) -> bytes:
     """The messages that set up our meters and tables. The switch tells when somebody deletes the flows."""
     first, *others = *_copies(), *_filters()
-    meters = [openflow.set_meter(meter, rate, rate * BURST_SECONDS) for meter in METERS]
+    meters = [openflow.set_meter(meter, rate, BURST) for meter in METERS]
     return b"".join([*meters, *map(openflow.add, [first._replace(watched=True), *others])])
 
 

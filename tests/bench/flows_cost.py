@@ -31,7 +31,7 @@ threading.Thread(target=streams).start()
 print(flush=True)
 while True: short.accept()[0].close()
 """
-# The first 1,000 connections use up the burst of the meters.
+# The first 250 connections use up the burst of the meters.
 CLIENT = """
 import socket, sys, time
 def ask():
@@ -41,7 +41,7 @@ def rate(step, most=10**9, seconds=float(sys.argv[2])):
     while count < most and time.monotonic() < began + seconds:
         step(); count += 1
     return count / (time.monotonic() - began)
-first, later = rate(ask, 1000, 30), rate(ask)
+first, later = rate(ask, 250, 30), rate(ask)
 stream, block = socket.create_connection((sys.argv[1], 81), 20), bytes(125_000)
 print(first, later, rate(lambda: stream.sendall(block)))
 """

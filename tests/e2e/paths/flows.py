@@ -16,13 +16,14 @@ from tests.e2e.paths.network import NAMESPACE
 from tests.e2e.paths.probes import Outcome
 from tests.e2e.paths.site import Site
 
-ROUNDS = 4  # samples beyond the rate are lost, so the cases that are missing are sent again
+ROUNDS = 3  # without progress. Samples beyond the rate are lost, so the cases that are missing are sent again
 
 
 def disagreements(site: Site, results: Sequence[tuple[Case, Outcome]], began: float) -> list[tuple[Case, str]]:
     pods = {pod["metadata"]["name"] for pod in site.cluster.all("pod", NAMESPACE)}
     wrong: list[tuple[Case, str]] = []
-    for _ in range(ROUNDS):
+    in_vain = 0
+    while in_vain < ROUNDS:
         if wrong:
             cases = [case for case, _ in wrong]
             results = list(zip(cases, site.probes.ask([case.request for case in cases], gently=True), strict=True))
@@ -30,6 +31,7 @@ def disagreements(site: Site, results: Sequence[tuple[Case, Outcome]], began: fl
         by_pod = shown(site, began)
         if not (wrong := [(case, text) for case, outcome in results if (text := fault(case, outcome, by_pod, case.receiver in pods))]):
             break
+        in_vain += len(wrong) == len(results)
     return wrong
 
 

@@ -135,6 +135,7 @@ async def test_each_verdict_names_its_cause(bed: Bed) -> None:
         await seen.expect("web", "10.96.0.10", 53, by_service)
         assert {flow.verdict for flow in seen.collector.after(before)} == {"dropped"}, "on its way it has only reached the router"
         assert {flow.verdict for flow in seen.collector.flows if flow.port in (83, 84, 85, 23)} == {"dropped"}
+        assert not seen.collector.lost
 
 
 async def test_in_another_vpc_with_the_same_addresses(bed: Bed) -> None:
@@ -164,13 +165,14 @@ async def test_in_another_vpc_with_the_same_addresses(bed: Bed) -> None:
 
 async def test_beyond_the_rate_samples_are_counted_and_packets_pass(bed: Bed) -> None:
     async with observed(bed) as seen:
-        server, sent = await seen.site.socket("db", socket.AF_INET), 2 * RATE * taps.BURST_SECONDS
+        server, sent = await seen.site.socket("db", socket.AF_INET), 4 * taps.BURST
         server.bind(("", 99))
         client = await seen.site.flow("web", seen.live.address("db"), 99)
         for _ in range(sent):  # without a reply, each is a first packet
             client.send(b"?")
             await asyncio.wait_for(asyncio.get_running_loop().sock_recv(server, 1), PATIENCE)
         await eventually(lambda: seen.collector.lost > 0)
+        assert seen.collector.lost <= 2 * (sent - taps.BURST // 2)  # each is sampled as it leaves and as it arrives
         assert 0 < sum(flow.count for flow in seen.collector.flows if flow.port == 99) < sent
 
 
