@@ -67,7 +67,8 @@ class History:
     def add(self, flow: Flow) -> None:
         flows = self._by_namespace.setdefault(flow.source.namespace or flow.destination.namespace, {})
         key = hash(self._identity(flow))  # the identity would double the memory
-        if flow.verdict != "sent" and flows.pop(hash(self._identity(replace(flow, verdict="sent", reason=""))), None):
+        if flow.verdict != "sent" and (sent := hash(self._identity(replace(flow, verdict="sent", reason="")))) in flows:
+            del flows[sent]
             self._length -= 1
         if earlier := flows.pop(key, None):
             flow = replace(flow, first=earlier.first, count=earlier.count + flow.count)

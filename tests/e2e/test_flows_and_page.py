@@ -148,13 +148,14 @@ def test_a_tenant_with_the_keyboard(pods: Pods, cluster: Cluster, pictures: Path
         keys.press("Enter")
         tab.shows("checkout")
 
-        cluster.create(pod_spec(SHOP, "stuck", node=cluster.plan.nodes[0], notes={LOGICAL_SWITCH: MARKUP}))
+        stuck = pod_spec(SHOP, "stuck", node=cluster.plan.nodes[0], notes={LOGICAL_SWITCH: MARKUP})
+        cluster.kubectl("create", "-f", "-", stdin=json.dumps(stuck))  # `cluster.create` cannot connect within Playwright's event loop
         for name in ("stuck 1 waiting for an address", "stuck waiting for an address"):  # its workload, then the Pod
             tab.tab_to(tab.link(name))
             keys.press("Enter")
         tab.shows(MARKUP, LOGICAL_SWITCH, "blocked")
         tab.check(pictures / "explain")
-        cluster.delete("pod", "stuck", namespace=SHOP)
+        cluster.kubectl("-n", SHOP, "delete", "pod", "stuck")
         tab.shows("does not exist")
 
         tab.tab_to(tab.link("Why?"))
