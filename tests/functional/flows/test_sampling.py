@@ -173,7 +173,7 @@ async def test_beyond_the_rate_samples_are_counted_and_packets_pass(bed: Bed) ->
             await asyncio.wait_for(asyncio.get_running_loop().sock_recv(server, 1), PATIENCE)
         await eventually(lambda: seen.collector.lost > 0)
         assert seen.collector.lost <= 2 * (sent - taps.BURST // 2)  # each is sampled as it leaves and as it arrives
-        assert 0 < sum(flow.count for flow in seen.collector.flows if flow.port == 99) < sent
+        await eventually(lambda: 0 < sum(flow.count for flow in seen.collector.flows if flow.port == 99) < sent)
 
 
 async def test_taps_come_back_after_ovn_controller_and_go_with_the_sampler(bed: Bed) -> None:
