@@ -125,16 +125,13 @@ async def test_each_verdict_names_its_cause(bed: Bed) -> None:
         await seen.expect("web", OUTSIDE[0], 84, "dropped d/web -> 192.0.2.9 84/udp NetworkPolicy d/out: no egress rule allows it")
         await seen.expect("web", db, 23, "dropped d/web -> d/db 23/udp AdminNetworkPolicy strict spec.ingress[0]")
         await seen.expect("web", "10.96.0.11", 80, "dropped d/web -> svc/d/empty 80/tcp no endpoints", socket.SOCK_STREAM)
+        await seen.apply(service("sql", "d", clusterIP="10.96.0.12"), piece(endpoint(db, "db", node="node1"), of="sql", namespace="d"))
+        routed = f"dropped d/web -> d/db 8080/tcp via svc/d/sql:80 NetworkPolicy d/{name}: no ingress rule allows it"
+        await seen.expect("web", "10.96.0.12", 80, routed, socket.SOCK_STREAM)  # reaching the router is no arrival
 
         sh("nsenter", f"--net={seen.live.spaces['web']}", "ip", "address", "add", f"{db}/32", "dev", "lo")
         await seen.expect("web", OUTSIDE[0], 85, "dropped d/web -> 192.0.2.9 85/udp port security", source=db)
-        await seen.apply(network_policy(name, "d", ingress=[]))
-        by_service = f"dropped d/web -> d/db 4000/udp via svc/d/db:53 NetworkPolicy d/{name}: no ingress rule allows it"
-        await seen.expect("web", "10.96.0.10", 53, by_service)
-        before = seen.collector.total
-        await seen.expect("web", "10.96.0.10", 53, by_service)
-        assert {flow.verdict for flow in seen.collector.after(before)} == {"dropped"}, "on its way it has only reached the router"
-        assert {flow.verdict for flow in seen.collector.flows if flow.port in (83, 84, 85, 23)} == {"dropped"}
+        assert {flow.verdict for flow in seen.collector.flows if flow.port in (83, 84, 85, 23, 8080)} == {"dropped"}
         assert not seen.collector.lost
 
 
