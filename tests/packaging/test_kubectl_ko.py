@@ -42,6 +42,8 @@ if "exec" in words:
         sys.exit("Error from server (NotFound): deployments.apps \\"kube-ovn-controller\\" not found")
     entry = known["entries"][pod]
     os.execvpe(entry["argv"][0], entry["argv"] + words[words.index("--") + 1 :], {{**os.environ, **entry["environment"]}})
+if "--raw" in words:  # the plugin flows is off
+    sys.exit("Error from server (NotFound): the server could not find the requested resource")
 wanted = dict(label.split("=") for word in words if "=" in word and word[0] != "-" for label in word.split(","))
 print(json.dumps({{"items": [pod for pod in known["pods"] if wanted.items() <= pod["metadata"]["labels"].items()]}}))
 """
