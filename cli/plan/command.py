@@ -16,9 +16,11 @@ from ovnloom.cli import differences
 from ovnloom.cli.plan.connections import Effects, split
 from ovnloom.cli.plan.manifests import BadManifest, Manifest, parse
 from ovnloom.cli.plan.plan import Plan, apply, contributors, delete, plan_changes, without_rows
+from ovnloom.cli.plan.schemas import unknown_fields
 from ovnloom.core import config as configuration
 from ovnloom.core.base.documents import BadDocument, text
 from ovnloom.core.base.errors import ConfigError
+from ovnloom.core.kube.client import Client
 
 if TYPE_CHECKING:
     from ovnloom.cli.live import Live
@@ -84,6 +86,8 @@ async def answer(live: Live, request: PlanRequest) -> Answer:
     """Raises ``ConfigError`` for what is wrong with the request, or does not answer."""
     (manifests, seen), settings = split(request.manifests), live.settings()
     dry_run = await live.dry_run(settings)
+    async with Client.load(live.kubeconfig) as client:
+        misspelt = [] if request.deleted else await unknown_fields(client, manifests)
     pending = plan_changes(dry_run)
     known, outcomes = contributors(dry_run.engine.store), seen.outcomes(dry_run, settings) if seen else []
     if request.config is not None:
@@ -95,7 +99,7 @@ async def answer(live: Live, request: PlanRequest) -> Answer:
         raise ConfigError([str(bad)]) from bad
     plan = plan_changes(dry_run, known)
     effects = seen.effects(outcomes, seen.outcomes(dry_run, request.config or settings)) if seen else None
-    return Answer(pending, plan, done.notes + without_rows(dry_run, done.created), done.requested, effects)
+    return Answer(pending, plan, misspelt + done.notes + without_rows(dry_run, done.created), done.requested, effects)
 
 
 def _title(key: Key, verb: Verb | None) -> str:

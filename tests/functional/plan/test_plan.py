@@ -238,6 +238,15 @@ def test_who_would_be_cut_off_where_users_distrust_each_other(rig: Rig) -> None:
     rig.kubectl("delete", inside, forging, fair, catching)
 
 
+def test_misspelt_fields_are_named(rig: Rig) -> None:
+    wrong = policy(80)
+    wrong["spec"]["ingress"][0]["form"] = wrong["spec"]["ingress"][0].pop("from")
+    manifests = [wrong, subnet("typo", cidrBlock="10.51.0.0/24", natoutgoing=True), pod("web-8", "n1"), service(), TENANT]
+    first, second = (note for note in rig.plan(manifests=manifests)["notes"] if "unknown field" in note)
+    assert "NetworkPolicy shop/web: spec.ingress[0].form: " in first and first.endswith("did you mean from?")
+    assert "Subnet typo: spec.natoutgoing: " in second and second.endswith("did you mean natOutgoing?")
+
+
 def test_nothing_is_written(rig: Rig) -> None:
     rig.quiet()
     rig.stop()
