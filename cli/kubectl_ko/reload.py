@@ -9,6 +9,7 @@ from ovnloom.cli.kubectl_ko.cluster import WRONG_PLACE, Cluster, Pod
 from ovnloom.cli.kubectl_ko.errors import CommandError, UsageError
 
 PARTS = ("ovn-central", "ovs-ovn", "kube-ovn-controller", "kube-ovn-cni", "kube-ovn-pinger", "kube-ovn-monitor")
+OPTIONAL_PARTS = ("kube-ovn-flows", "kube-ovn-page")
 
 
 def reload(cluster: Cluster, words: list[str]) -> None:
@@ -19,7 +20,7 @@ def reload(cluster: Cluster, words: list[str]) -> None:
     present = {name.rpartition("/")[2]: name for name in cluster.kubectl(*own, "get", "deployments,daemonsets", "-o", "name").split()}
     if PARTS[0] not in present:
         raise CommandError(f"there is no ovn-central in the namespace {cluster.namespace}: {WRONG_PLACE}")
-    for part in PARTS:
+    for part in (*PARTS, *filter(present.get, OPTIONAL_PARTS)):
         if part not in present:
             print(f"{part} is not installed", flush=True)
             continue
