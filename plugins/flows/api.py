@@ -162,7 +162,13 @@ class FlowsApi:
     async def _list(self, request: web.Request, flows: Iterable[Flow]) -> dict[str, Any]:
         query, rights = await self._asked(request)
         found = sorted(query.select(flows, rights), key=lambda flow: flow.time)
-        return {"items": found[-query.limit :], "omitted": max(0, len(found) - query.limit), "warnings": self._warnings(rights)}
+        warnings, namespaces = (
+            self._warnings(rights),
+            [query.namespace] if query.namespace else (key.name for key in self._caches[NAMESPACES]),
+        )
+        if query.pod and not found and not any(self._collector.naming.knows(name, query.pod, rights) for name in namespaces):
+            warnings.append(f"no running Pod, workload or Service is named {query.pod}; Pods in the host's network count as their node")
+        return {"items": found[-query.limit :], "omitted": max(0, len(found) - query.limit), "warnings": warnings}
 
     def _warnings(self, rights: Rights) -> list[str]:
         """Why flows may be missing now."""

@@ -50,6 +50,11 @@ class Collector:
             self.lost, self.lost_at = self.lost + lost, now
             self._metrics.lost.labels(node).inc(lost)
 
+    def forget(self, namespace: str) -> None:
+        """A new Namespace may have another owner than an earlier one of its name."""
+        self.flows.forget(namespace)
+        self.connections.forget(namespace)
+
     def after(self, total: int) -> list[Flow]:
         """The flows since ``total`` had that value, as far as the backlog has them."""
         return list(islice(reversed(self._latest), self.total - total))[::-1]

@@ -47,6 +47,7 @@ async def serve(options: Options) -> None:
         tasks.create_task(rules.run())
         tasks.create_task(collector.run())
         await caches.watch(client, tasks)
+        caches.on_creation(NAMESPACES, lambda key: collector.forget(key.name))
         api = AggregatedApi(client, GROUP)
         reviews = Reviews(client, lambda: [key.name for key in caches[NAMESPACES]], NAMESPACED.values(), CLUSTER_SCOPED.values())
         async with serving(

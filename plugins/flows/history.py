@@ -77,6 +77,15 @@ class History:
         if self._length > self._size:
             self._evict()
 
+    def forget(self, namespace: str) -> None:
+        """Removes the flows that have an end in *namespace*."""
+        self._by_namespace.pop(namespace, None)
+        for flows in self._by_namespace.values():
+            for key in [key for key, flow in flows.items() if flow.destination.namespace == namespace]:
+                del flows[key]
+        self._by_namespace = {name: flows for name, flows in self._by_namespace.items() if flows}
+        self._length = sum(map(len, self._by_namespace.values()))
+
     def _evict(self) -> None:
         namespace, flows = max(self._by_namespace.items(), key=lambda item: len(item[1]))
         for key in list(flows)[: 1 + len(flows) // 20]:

@@ -13,6 +13,7 @@ from ovnloom.plugins.flows.model import Endpoint, Flow
 from ovnloom.plugins.flows.rules import Rules
 from ovnloom.plugins.flows.samples import ARP, PROTOCOLS, Point, Sample
 from ovnloom.sdk import kubernetes, net, services
+from ovnloom.sdk.aggregation import Rights
 from ovnloom.sdk.kubernetes import NAMESPACES, SUBNETS, Caches, Fields, Ip, Kind, Object, workload_of
 from ovnloom.sdk.names import DEFAULT_PROVIDER
 
@@ -100,6 +101,11 @@ class Naming:
     def pods_of(self, endpoint: Endpoint) -> list[Object]:
         """The present Pods of its workload."""
         return self._caches[PODS].select("workload", f"{endpoint.namespace}/{endpoint.workload}")
+
+    def knows(self, namespace: str, name: str, rights: Rights) -> bool:
+        """Whether there is such a Pod, workload or Service now, as far as *rights* show."""
+        pods, service = self._caches[PODS], rights.may_list("services", namespace) and self._caches[SERVICES].get(namespace, name)
+        return rights.sees(namespace) and bool(service or pods.get(namespace, name) or pods.has_any("workload", f"{namespace}/{name}"))
 
     def labels_in(self, namespace: str) -> Iterable[tuple[str, Mapping[str, str]]]:
         """Workload and labels of each Pod."""

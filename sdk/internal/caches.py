@@ -4,14 +4,14 @@ from __future__ import annotations
 
 import asyncio
 import re
-from collections.abc import Iterable
+from collections.abc import Callable, Iterable
 from typing import Any, TypeVar
 
 from ovnloom.core.base.wait import Signal
 from ovnloom.core.kube.cache import Cache
 from ovnloom.core.kube.client import Client
 from ovnloom.core.kube.reflector import Reflector
-from ovnloom.core.kube.resource import Kind, Object
+from ovnloom.core.kube.resource import Key, Kind, Object
 
 T = TypeVar("T", bound=Object)
 
@@ -21,10 +21,21 @@ class Caches:
 
     def __init__(self, kinds: Iterable[Kind[Any]]) -> None:
         self.changes = Signal()
-        self._caches = {kind.resource: Cache(kind, lambda *_: self.changes.changed()) for kind in kinds}
+        self._caches = {kind.resource: Cache(kind, self._changed) for kind in kinds}
+        self._on_creation: dict[str, list[Callable[[Key], None]]] = {resource: [] for resource in self._caches}
 
     def __getitem__(self, kind: Kind[T]) -> Cache[T]:
         return self._caches[kind.resource]
+
+    def on_creation(self, kind: Kind[Any], listener: Callable[[Key], None]) -> None:
+        """Calls *listener* for each object that is new to the cache, also if it replaces one of the same name."""
+        self._on_creation[kind.resource].append(listener)
+
+    def _changed(self, kind: Kind[Any], key: Key, old: Object | None, new: Object | None) -> None:
+        if new and (old is None or old.metadata.uid != new.metadata.uid):
+            for listener in self._on_creation[kind.resource]:
+                listener(key)
+        self.changes.changed()
 
     async def watch(self, client: Client, tasks: asyncio.TaskGroup) -> None:
         """Starts the reflectors in *tasks*, and returns when all caches are full."""

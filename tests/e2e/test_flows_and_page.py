@@ -236,3 +236,13 @@ def test_suggested_policies_allow_what_was_seen_and_nothing_else(pods: Pods, ko:
     cluster.northbound("--wait=hv", "sync")
     call_all(cluster, pods)
     assert not reaches(cluster, pods["web"], "cache") and not reaches(cluster, pods["catalog"], "payments")
+
+
+def test_a_new_namespace_inherits_no_flows(pods: Pods, ko: Ko) -> None:
+    cluster, asked = ko.cluster, ("get", "--raw", f"/apis/flows.ovnloom.io/v1/connections?namespace={BANK}&pod=payments")
+    assert json.loads(cluster.kubectl(*asked))["items"]
+    cluster.kubectl("delete", "namespace", BANK)
+    cluster.create(namespace_spec(BANK))
+    cluster.eventually(lambda: "no running Pod, workload or Service is named payments" in cluster.kubectl(*asked), "no flows")
+    shown = ko.says("flows", "-n", SHOP, "--since=1h")
+    assert pods["db"].name in shown and BANK not in shown
