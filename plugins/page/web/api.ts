@@ -1,5 +1,5 @@
 // The two API groups behind `kubectl proxy`, and the addresses of the page's own views.
-import { useEffect, useState } from "preact/hooks";
+import { useEffect, useLayoutEffect, useState } from "preact/hooks";
 
 export type Query = Record<string, string | undefined>;
 export type Item = { id: string; kind: string; name: string; namespace?: string; note?: string; problem?: string };
@@ -58,7 +58,7 @@ export function useEvent<T>(target: EventTarget, event: string, read: () => T): 
 export function useAnswer<T>(address: string | undefined, live = false): Answer<T> {
   const [state, setState] = useState<Answer<T> & { address?: string }>({});
   const paused = useEvent(document, "visibilitychange", () => document.hidden) && live;
-  useEffect(() => {
+  useLayoutEffect(() => { // the request does not wait for the next paint
     if (!address || paused) return;
     const abort = new AbortController();
     const read = async () => {

@@ -13,8 +13,10 @@ const ELSEWHERE: Record<string, string> = { Address: "Other addresses", Node: "N
 const elsewhere = (kind: string): Box => ({ id: kind, kind, name: ELSEWHERE[kind]!, note: { Address: "outside, or former Pods", Node: "host network" }[kind] ?? "hidden from you", outer: true });
 const compact = new Intl.NumberFormat("en", { notation: "compact" });
 
-export function ClusterTraffic({ item, known, query }: Props) {
-  const answer = useAnswer<List<Total>>(url("flows", "totals", { since: query.since ?? "900", local: "false" }), true);
+export const useTotals = (wanted: boolean, { since = "900" }: Query) =>
+  useAnswer<List<Total>>(wanted ? url("flows", "totals", { since, local: "false" }) : undefined, true);
+
+export function ClusterTraffic({ item, known, query, answer }: Props & { answer: Answer<List<Total>> }) {
   const byId = new Map(known.map((one) => [one.id, one]));
   const dropping = new Set(answer.data?.items.filter((one) => one.dropped && one.source === one.destination).map((one) => one.source));
   const box = (name: string, id = `namespace/${name}`): Box =>

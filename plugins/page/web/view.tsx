@@ -3,7 +3,7 @@ import { useState } from "preact/hooks";
 import { type Item, type Query, href, url, useAnswer } from "./api";
 import { Graph } from "./graph";
 import { Facts, Icon, Link, Notice, Pending, Title, fullName } from "./parts";
-import { ClusterTraffic, WorkloadTraffic } from "./traffic";
+import { ClusterTraffic, WorkloadTraffic, useTotals } from "./traffic";
 import { END_KINDS, Explanation } from "./why";
 
 type Section = { title: string; items: Item[]; total: number };
@@ -33,7 +33,7 @@ function Cards({ section: { title, items, total }, namespace }: { section: Secti
 }
 
 export function View({ id, query }: { id: string; query: Query }) {
-  const answer = useAnswer<Shown>(url("page", "views", { id }), true);
+  const answer = useAnswer<Shown>(url("page", "views", { id }), true), totals = useTotals(!id, query);
   if (!answer.data) return <><Title title={id.split("/").at(-1) || "Cluster"} /><Pending answer={answer} /></>;
   const { item, facts, sections, map, links, manifest } = answer.data;
   const traffic = { item, query, known: sections.flatMap((section) => section.items) };
@@ -52,7 +52,7 @@ export function View({ id, query }: { id: string; query: Query }) {
       </div>
       {explained ? <Explanation key={item.problem} id={id} /> : explainable && item.problem && <Notice tone="warn">{item.problem}</Notice>}
       {(facts.length > 0 || manifest) && <div class="panel stack">{facts.length > 0 && <Facts facts={facts} />}{manifest && <pre>{manifest}</pre>}</div>}
-      {!id && <ClusterTraffic {...traffic} />}
+      {!id && <ClusterTraffic {...traffic} answer={totals} />}
       {["Namespace", "Workload", "Pod", "Service"].includes(item.kind) && item.note && <WorkloadTraffic {...traffic} />}
       {links.length > 0 && <Graph edges={links.map(([from, to]) => ({ from: boxes.get(from)!, to: boxes.get(to)! }))} empty="" />}
       {sections.map((section) => <Cards key={section.title} section={section} namespace={item.kind === "Namespace" ? item.name : item.namespace} />)}

@@ -39,6 +39,7 @@ async function plan({ manifest = "", ...options }: Record<string, string>): Prom
 const Planned = ({ plan: { requested, rows, totalRows, problems, notes, connections, unseen } }: { plan: Plan }) => (
   <>
     {problems.map(({ object, message }) => <Notice tone="bad" title={object}>{message}</Notice>)}
+    {notes.map((text) => <Notice tone="warn">{text}</Notice>)}
     <section class="panel stack" aria-label="Connections">
       <h2>Connections that were seen</h2>
       {unseen && <Notice tone="warn" title="Not checked">{unseen}</Notice>}
@@ -52,7 +53,6 @@ const Planned = ({ plan: { requested, rows, totalRows, problems, notes, connecti
     <section class="panel stack" aria-label="Changes">
       <h2>Objects</h2>
       {requested.map(({ action, object }) => <p><span class="badge">{action ?? "unchanged"}</span> <ObjectName name={object} link={action !== "create"} /></p>)}
-      {notes.map((text) => <small>{text}</small>)}
       <h2>Rows in OVN <span class="muted">{totalRows}</span></h2>
       {rows[0]?.key && (
         <Table head={["Action", "Row"]}>{rows.map((row) => <tr><td>{row.action}</td><td>{row.table} <small>{row.key}</small></td></tr>)}</Table>

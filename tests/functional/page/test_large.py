@@ -24,10 +24,11 @@ import pytest
 from ovnloom.plugins.flows.samples import Point, Report, Sample
 from ovnloom.sandbox.paths import CHECKOUT
 from ovnloom.sandbox.ready import until
+from ovnloom.sdk.internal.rights import VALID_FOR
 from ovnloom.sdk.kubernetes import Client
 from ovnloom.sdk.testing import pod
 from tests.bench.wire import process
-from tests.browser import opened
+from tests.browser import Tab, opened
 from tests.functional.apiserver import NOBODY, ApiServer, binary, crds, running
 from tests.functional.ovn_server import Ovn, ovn
 from tests.functional.plan.rig import PATHS
@@ -46,6 +47,12 @@ AGGREGATION = (
     "--requestheader-group-headers=X-Remote-Group",
 )
 RBAC = "/apis/rbac.authorization.k8s.io/v1"
+KO = (sys.executable, str(CHECKOUT / "deploy/kubectl-ko"))
+WHEN_DRAWN = """window.drawn = new Promise((resolve, reject) => {
+  const painted = () => requestAnimationFrame(() => setTimeout(() => resolve(performance.now())));
+  new MutationObserver(() => document.querySelector(".map svg") && painted()).observe(document, {childList: true, subtree: true});
+  setTimeout(reject, 90000, "no map");
+})"""
 
 
 @pytest.fixture
@@ -144,12 +151,26 @@ def timed(what: str) -> Iterator[None]:
     print(f"{what}: {time.monotonic() - began:.2f} s")
 
 
+def browse_without_flows() -> None:
+    with opened(*KO) as tab:
+        tab.open()
+        tab.shows("10,000 Pods", "Turn on the plugin flows")
+        tab.link("team-0").click()
+        tab.shows("app9", "Turn on the plugin flows")
+
+
+def time_first_view(tab: Tab, who: str, namespace: str, idle: float = 3) -> None:
+    """By the browser's clock, from the navigation to the frame that has the map of flows."""
+    tab.page.add_init_script(WHEN_DRAWN)
+    time.sleep(idle)  # the browser finishes starting
+    tab.open()
+    print(f"the first view of {who}: {tab.page.evaluate('drawn') / 1000:.2f} s")
+    tab.link(f"Namespace {namespace}").wait_for()
+
+
 def browse(api: ApiServer, folder: Path) -> None:
-    ko = [sys.executable, str(CHECKOUT / "deploy/kubectl-ko")]
-    with opened(*ko) as tab:
-        with timed("the first view, with its flows"):
-            tab.open()
-            tab.link("Namespace team-1").wait_for()
+    with opened(*KO) as tab:
+        time_first_view(tab, "the cluster's owner", "team-1", VALID_FOR)  # the page has forgotten the owner's rights
         tab.shows("10,000 Pods")
         tab.check(folder / "cluster")
         with timed("a search"):
@@ -169,10 +190,8 @@ def browse(api: ApiServer, folder: Path) -> None:
             tab.link(link).click()
             tab.shows(text)
             tab.check(folder / link.lower())
-    with opened(*ko, f"--kubeconfig={api.kubeconfig_of(NOBODY)}") as tab:
-        with timed("the first view of a tenant"):
-            tab.open()
-            tab.link("Namespace team-7").wait_for()
+    with opened(*KO, f"--kubeconfig={api.kubeconfig_of(NOBODY)}") as tab:
+        time_first_view(tab, "a tenant", "team-7")
         assert "team-1" not in tab.page.content()
 
 
@@ -196,7 +215,9 @@ def test_ten_thousand_pods(api: ApiServer, ovn: Ovn, tmp_path: Path, monkeypatch
         fill(api)
         ovn.northd()
         ovn.nbctl("--wait=sb", "sync")
-        pids = {"page": stack.enter_context(served(api, "page")), "flows": stack.enter_context(served(api, "flows", "--port=0"))}
+        pids = {"page": stack.enter_context(served(api, "page"))}
+        browse_without_flows()
+        pids["flows"] = stack.enter_context(served(api, "flows", "--port=0"))
         before = process(pids["flows"])["cpu_s"]
         asyncio.run(report(api, int(ovn.sbctl("get", "Datapath_Binding", "net-0", "tunnel_key"))))
         print(f"CPU time for 20,000 samples: {process(pids['flows'])['cpu_s'] - before:.1f} s")
