@@ -27,7 +27,8 @@ from ovnloom.sandbox.roots import product_root
 
 # tests/kernel runs nowhere else. The others run on the host too, with the userspace datapath.
 TESTS = ("tests/kernel", "tests/agent/test_own_address.py")
-MORE_TESTS = ("tests/agent/test_interfaces.py", "tests/functional/nat/test_ways.py", "tests/functional/flows")  # with OVNLOOM_TESTS=full
+# OVNLOOM_TESTS=full adds these.
+MORE_TESTS = ("tests/agent/test_interfaces.py", "tests/functional/nat/test_ways.py", "tests/functional/flows/test_sampling.py")
 # The tests of a guest run one after the other, so a second guest runs these, which take about half of the time.
 SECOND_HALF = tuple(f"tests/kernel/test_{name}.py" for name in ("uplinks", "wireguard"))
 FAILED = 1  # pytest's exit code when tests failed

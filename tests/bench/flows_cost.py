@@ -14,12 +14,14 @@ import pytest
 
 from ovnloom.sdk.testing import pod
 from tests.agent.conftest import Bed, a_node, bed
+from tests.conftest import IN_GUEST
 from tests.functional.flows.test_sampling import Observed, observed
 from tests.plugins.acl.words import network_policy
 
 __all__ = ["a_node", "bed"]
 pytestmark = [pytest.mark.node, pytest.mark.ovn]
 ROUNDS, SECONDS = 12, 2
+RATE = 1 if IN_GUEST else 20  # an emulated guest opens too few connections to get far beyond the default
 SERVER = """
 import socket, threading
 short, long = (socket.create_server(("", port), backlog=4096) for port in (80, 81))
@@ -57,8 +59,13 @@ def recomputes(seen: Observed) -> int:
     return sum(map(int, re.findall(r"Node: (?:northd|lflow)\n- recompute: +(\d+)", stats)))
 
 
+def misses(seen: Observed) -> int:
+    """Packets for which the datapath had no flow."""
+    return int(re.findall(r"missed:(\d+)", seen.node.run("ovs-appctl", "-t", f"{seen.node.home}/vswitchd.ctl", "dpctl/show"))[0])
+
+
 async def test_cost(bed: Bed) -> None:
-    async with observed(bed) as seen:
+    async with observed(bed, RATE) as seen:
         await seen.apply(network_policy("http", "d", ingress=[{"from": [{"podSelector": {}}], "ports": [{"port": 80}, {"port": 81}]}]))
         before = recomputes(seen)
         await seen.apply(pod("another", "d", "node1"))
@@ -74,13 +81,15 @@ async def test_cost(bed: Bed) -> None:
                     seen.tasks[0] = asyncio.create_task(seen.sampler.run())
                 seen.node.run("ovs-appctl", "-t", f"{seen.node.home}/vswitchd.ctl", "dpctl/flush-conntrack")
                 await asyncio.sleep(1)  # not measured: the switch revalidates its cache
-                total = seen.collector.total
+                total, missed = seen.collector.total, misses(seen)
                 output, _ = await (await start(seen, "web", CLIENT, seen.live.address("db"), str(SECONDS))).communicate()
                 assert output and (seen.collector.total > total or not sampling)
-                results[sampling].append([*map(float, output.split())])
+                results[sampling].append([*map(float, output.split()), misses(seen) - missed])
         finally:
             server.kill()
         for number, figure in enumerate(FIGURES):
             on, off = ([result[number] for result in results[sampling]] for sampling in (True, False))
             low, middle, high = quantiles(one / other - 1 for one, other in zip(on, off, strict=True))
             print(f"COST {figure}: {median(off):.0f} without; with flows {middle:+.1%} (quartiles {low:+.1%}, {high:+.1%})")
+        with_flows, without = (median(result[-1] for result in results[sampling]) for sampling in (True, False))
+        print(f"COST datapath misses in a round: {without:.0f} without; with flows {with_flows:.0f}")

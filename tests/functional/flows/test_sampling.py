@@ -43,11 +43,11 @@ RATE = 20
 class Observed:
     """A node with a sampler, whose reports go straight to a collector."""
 
-    def __init__(self, site: Site, tasks: asyncio.TaskGroup) -> None:
+    def __init__(self, site: Site, tasks: asyncio.TaskGroup, rate: int) -> None:
         self.site, self.live, self.node = site, site.live, site.live.bed.node
         self.caches, rules = Caches(naming.KINDS), Rules(self.live.ovn.ovn.remote("nb"), self.live.ovn.ovn.remote("sb"), None)
         self.collector = Collector(naming.Naming(self.caches, rules), Metrics(10, CollectorRegistry()), 1000)
-        self.sampler = Sampler(RATE, self.node.home)
+        self.sampler = Sampler(rate, self.node.home)
         self.tasks = [tasks.create_task(job) for job in (self.sampler.run(), rules.run(), self.collector.run(), self._report())]
 
     async def _report(self) -> None:
@@ -81,9 +81,9 @@ class Observed:
 
 
 @asynccontextmanager
-async def observed(bed: Bed) -> AsyncIterator[Observed]:
+async def observed(bed: Bed, rate: int = RATE) -> AsyncIterator[Observed]:
     async with live_cluster(bed, AclPlugin) as live, AsyncExitStack() as stack, asyncio.TaskGroup() as tasks:
-        made = Observed(Site(live, stack), tasks)
+        made = Observed(Site(live, stack), tasks, rate)
         notes = {"ovn.kubernetes.io/port_security": "true"}
         await made.apply(namespace("d"), manifest("Subnet", "blue", cidrBlock="10.65.0.0/24,fd00:65::/64", namespaces=["d"]))
         await made.apply(*(pod(name, "d", "node1", labels={"app": name}, annotations=notes) for name in ("web", "db")))
