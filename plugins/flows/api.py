@@ -14,9 +14,9 @@ from aiohttp import web
 
 from ovnloom.plugins.flows.collector import Collector
 from ovnloom.plugins.flows.model import Endpoint, Flow, Verdict
-from ovnloom.plugins.flows.naming import NODES
+from ovnloom.plugins.flows.naming import NODES, REASONS
 from ovnloom.plugins.flows.rules import Rules
-from ovnloom.plugins.flows.samples import GROUP, Port, Report
+from ovnloom.plugins.flows.samples import GROUP, Point, Port, Report
 from ovnloom.plugins.flows.suggest import suggest
 from ovnloom.sdk.aggregation import HEARTBEAT, AggregatedApi, Refused, Reviews, Rights, json_response
 from ovnloom.sdk.kubernetes import NAMESPACES, Caches
@@ -111,6 +111,7 @@ class FlowsApi:
         """The connections as a document for ``ovnloom plan``, between Pods that run now. Those of the Namespaces ``first`` are kept."""
         rights, first = await self._reviews.rights_of(self._api.user(request)), set(request.query.getall("first", ()))
         flows = [flow for flow in Query().select(self._collector.connections, rights) if flow.port or flow.protocol == "icmp"]
+        flows = [flow for flow in flows if flow.reason != REASONS[Point.INVALID]]  # stray packets, mostly replies
         kept = heapq.nlargest(
             MAX_QUESTIONS, flows, key=lambda flow: (not first.isdisjoint((flow.source.namespace, flow.destination.namespace)), flow.time)
         )

@@ -82,7 +82,7 @@ class Rule(msgspec.Struct, frozen=True, omit_defaults=True, gc=False):
 class Flow(msgspec.Struct, frozen=True, omit_defaults=True, rename="camel", gc=False):
     """*count* packets between the times *first* and *time*: first packets of connections, or dropped ones.
 
-    *local*: the source is the node of the destination, which no policy keeps out.
+    *local*: the source is the node of the destination, which no policy keeps out; or this is a reply to it that came too late.
     """
 
     time: float
@@ -110,7 +110,7 @@ class Flow(msgspec.Struct, frozen=True, omit_defaults=True, rename="camel", gc=F
 
     @property
     def between_workloads(self) -> Hashable:
-        source = () if self.local else self.source.group
+        source = () if self.local and self.source.kind == "Node" else self.source.group
         return *source, *self.destination.group, self.protocol, self.port, self.verdict, self.reason
 
     def seen_with(self, rights: Rights) -> Flow | None:

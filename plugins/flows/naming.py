@@ -82,6 +82,8 @@ class Naming:
             namespace, _, name = sample.sender.partition("/")
             source = self._pod(sample.source, namespace, name) if name else Endpoint("Address", sample.source)
         rule = self._rules.find(sample.cookie, sample.datapath) if sample.point in _BY_RULE else None
+        probe = source.kind == "Node" and source_node == node and destination.kind == "Pod"
+        late_reply = sample.point is Point.INVALID and destination.kind == "Node" and port[0] == source_node == node
         return Flow(
             now,
             now,
@@ -95,7 +97,7 @@ class Naming:
             (rule,) if rule else (),
             _interned(self._endpoint(sample.vip, vpc)[0]) if sample.vip else None,
             sample.vip_port,
-            local=source.kind == "Node" and source_node == node and destination.kind == "Pod",
+            local=probe or late_reply,
         )
 
     def pods_of(self, endpoint: Endpoint) -> list[Object]:

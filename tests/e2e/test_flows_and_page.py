@@ -211,7 +211,7 @@ def test_a_drop_is_followed_live(pods: Pods, ko: Ko, record: Callable[[str, obje
     cluster, web, db = ko.cluster, pods["web"], pods["db"]
     words = ko_argv(cluster.plan, "flows", "--pod", f"shop/{db.name}", "--verdict=dropped", "--since=1h", "--follow")
     with subprocess.Popen(["timeout", "120", *words], stdout=subprocess.PIPE, text=True) as watch:
-        assert watch.stdout and f"shop/{web.name} -> shop/{db.name} 5432/tcp" in watch.stdout.readline()
+        assert watch.stdout and any(f"shop/{web.name} -> shop/{db.name} 5432/tcp" in line for line in watch.stdout)
         cluster.inside(web, "bash", "-c", f"echo >/dev/udp/{db.addresses[cluster.families[0]]}/77")
         sent, line = time.monotonic(), next(line for line in watch.stdout if " 77/udp" in line)
         record("seconds until a drop is shown", round(time.monotonic() - sent, 2))
