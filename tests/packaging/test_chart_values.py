@@ -23,6 +23,8 @@ from ovnloom.plugins.underlay.settings import UnderlayConfig
 from tests.conventions import repository
 from tests.packaging.chart import CHART, Manifest, container, find, refused, render
 
+VERSION = yaml.safe_load((CHART / "Chart.yaml").read_text())["appVersion"]
+
 
 def configuration(manifests: list[Manifest]) -> dict[str, Any]:
     return dict(yaml.safe_load(find(manifests, "ConfigMap", "ovnloom-config")["data"]["ovnloom.yaml"]))
@@ -117,7 +119,7 @@ THEIR_DEFAULTS = {
 def test_default_values_of_kube_ovns_charts_are_taken(chart: str) -> None:
     """What they say of the image is of Kube-OVN's: ovnloom has its own."""
     manifests = render(**{**THEIR_DEFAULTS[chart], "MASTER_NODES": "10.0.0.1"})
-    assert container(manifests, "DaemonSet", "ovs-ovn")["image"] == "docker.io/ovnloom/ovnloom:0.2.0"
+    assert container(manifests, "DaemonSet", "ovs-ovn")["image"] == f"docker.io/ovnloom/ovnloom:{VERSION}"
 
 
 @pytest.mark.parametrize("chart", THEIR_DEFAULTS)
@@ -159,10 +161,10 @@ def image(folder: str, repository: str, tag: str) -> dict[str, Any]:
 @pytest.mark.parametrize(
     ("given", "used"),
     [
-        (("example.com/net", "kubeovn", "v1.15.10@sha256:0a"), "example.com/net/ovnloom:0.2.0"),
-        (("example.com", "mirror/kube-ovn", "1.14.4-fips"), "example.com/mirror/ovnloom:0.2.0"),
-        (("docker.io", "kubeovn/kube-ovn", "latest"), "docker.io/ovnloom/ovnloom:0.2.0"),
-        (("docker.io/ovnloom", "ovnloom", "v1.14.4"), "docker.io/ovnloom/ovnloom:0.2.0"),
+        (("example.com/net", "kubeovn", "v1.15.10@sha256:0a"), f"example.com/net/ovnloom:{VERSION}"),
+        (("example.com", "mirror/kube-ovn", "1.14.4-fips"), f"example.com/mirror/ovnloom:{VERSION}"),
+        (("docker.io", "kubeovn/kube-ovn", "latest"), f"docker.io/ovnloom/ovnloom:{VERSION}"),
+        (("docker.io/ovnloom", "ovnloom", "v1.14.4"), f"docker.io/ovnloom/ovnloom:{VERSION}"),
         (("example.com/net", "ovnloom", "v1.14.4"), "example.com/net/ovnloom:v1.14.4"),
         (("example.com/net", "kube-ovn", "ovnloom-7"), "example.com/net/kube-ovn:ovnloom-7"),
     ],
