@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 import re
 import socket
+import struct
 from collections.abc import AsyncIterator, Callable
 from contextlib import AsyncExitStack, asynccontextmanager, suppress
 from itertools import count
@@ -27,7 +28,7 @@ from ovnloom.sdk.names import LOGICAL_SWITCH
 from ovnloom.sdk.testing import pod
 from tests.agent.conftest import Bed, a_node, bed
 from tests.agent.node import sh
-from tests.functional.gateway.live import OUTSIDE, PORT, live_cluster
+from tests.functional.gateway.live import NODE_IPS, OUTSIDE, PORT, live_cluster
 from tests.functional.nat.test_ways import Site, answer_to
 from tests.plugins.acl.words import admin_policy, namespace, network_policy, security_group
 from tests.plugins.service.words import endpoint, piece, service
@@ -133,6 +134,21 @@ async def test_each_verdict_names_its_cause(bed: Bed) -> None:
         await seen.expect("web", OUTSIDE[0], 85, "dropped d/web -> 192.0.2.9 85/udp port security", source=db)
         assert {flow.verdict for flow in seen.collector.flows if flow.port in (83, 84, 85, 23, 8080)} == {"dropped"}
         assert not seen.collector.lost
+
+
+async def test_a_late_reply_to_the_own_node_counts_as_a_probe(bed: Bed) -> None:
+    async with observed(bed) as seen:
+        await seen.apply(network_policy("closed", "d"))
+        syn_ack = struct.pack("!HHIIBBHI", 80, 49000, 1, 1, 0x50, 0x12, 1000, 0)
+        with await seen.site.socket("db", socket.AF_INET, socket.SOCK_RAW, socket.IPPROTO_TCP) as raw:
+
+            def only_one_is_a_probe() -> bool:
+                for target in (NODE_IPS[0], seen.live.address("web")):
+                    raw.sendto(syn_ack, (target, 0))
+                invalid = [flow for flow in seen.collector.flows if flow.reason == "invalid connection state"]
+                return {(flow.destination.name, flow.local) for flow in invalid} == {("node1", True), ("web", False)}
+
+            await eventually(only_one_is_a_probe)
 
 
 async def test_in_another_vpc_with_the_same_addresses(bed: Bed) -> None:
