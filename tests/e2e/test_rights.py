@@ -136,6 +136,7 @@ def seldom(whole_run: None, cluster: Cluster, namespace: str) -> None:
     cluster.eventually(lambda: not cluster.all("service", namespace), "the end of the rule's Service")
 
 
+@pytest.mark.on_demand  # it needs the other tests with this mark
 def test_every_right_is_used(cluster: Cluster, seldom: None) -> None:
     allowed, used = set(granted(cluster)), set(asked(cluster.plan.logs))
     assert used, "the API server's log is empty"
