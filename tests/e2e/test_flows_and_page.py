@@ -178,13 +178,15 @@ def test_a_tenant_learns_no_other_name(pods: Pods, ko: Ko) -> None:
 
     address = pods["payments"].addresses[ko.cluster.families[0]]
     asked = [("flows", f"{name}?namespace=shop") for name in ("flows", "connections", "totals", "suggestions")]
-    asked += [("flows", "questions"), ("flows", "flows?pod=payments"), ("page", "views"), ("page", "searches?text=ments")]
+    asked += [("flows", "questions"), ("page", "views"), ("page", "searches?text=ments")]
     asked += [("page", "holders?id=subnet/ovn-default"), ("page", f"traces?from=shop/checkout&to={address}&port=22")]
     for plugin, path in asked:
         assert BANK in answer(plugin, path), path
         own = answer(plugin, path, TENANT)
         assert own.startswith(("{", "[")) and not any(name in own for name in (BANK, "payments", "only-https", "kube-system")), own
-    assert address not in answer("flows", "flows?pod=payments", TENANT)
+    assert address in answer("flows", "flows?pod=payments")
+    hidden, absent = (answer("flows", f"flows?pod={name}", TENANT).replace(name, "") for name in ("payments", "nobody"))
+    assert hidden == absent and not json.loads(hidden)["items"]
     for path in ("views?id=namespace/billing", "explanations?id=service/billing/payments", "traces?from=shop/web&to=billing/payments"):
         assert "or you may not see it" in answer("page", path, TENANT)
     assert "one end has to be" in answer("page", f"traces?from=192.0.2.1&to={address}&port=22", TENANT)
