@@ -74,7 +74,9 @@ def test_a_crash_of_the_switch_loses_nothing(node: SwitchNode) -> None:
 def test_a_broken_image_loses_nothing(node: SwitchNode, program: str) -> None:
     old = node.owner
     with traffic(node) as lost:
-        assert node.start(PATH=node.image_with(program, "exit 1")).status() == 1
+        new = node.start(PATH=node.image_with(program, "exit 1"))
+        new.wait_logged("the old Pod gets the switch back")
+        assert new.status() == 1
         wait_for(lambda: old.runs_all() and node.healthy())
     assert lost.pings == 0
 
