@@ -30,11 +30,12 @@ FOLLOWING |= {
 }
 # Begun first where there are several processes: none is left with one of these at the end.
 LONGEST = (
+    "tests/functional/page/test_large.py",
     *("tests/sandbox", "tests/chaos", "tests/cli/test_plugins.py", "tests/functional/kube", "tests/functional/explain/test_faults.py"),
     *("tests/packaging/test_install.py", "tests/packaging/test_start_db.py", "tests/functional/plan", "tests/plugins/acl/test_vectors.py"),
     *("tests/packaging/test_certificates.py", "tests/cni/test_agreement.py", "tests/functional/speaker/test_speaker.py"),
     *(f"tests/packaging/test_{name}.py" for name in ("kubectl_ko", "chart_manual", "start_ovs")),
-    *(f"tests/e2e/test_{name}.py" for name in ("trace", "connectivity", "kubectl_ko", "bad_input", "cni", "listeners", "pods")),
+    *(f"tests/e2e/test_{name}.py" for name in ("flows_and_page", "trace", "connectivity", "kubectl_ko", "bad_input", "cni", "pods")),
 )
 IN_GUEST = os.environ.get("OVNLOOM_TEST_DATAPATH") == "system"  # of ./loom test kernel
 GARBAGE_AFTER = 50_000  # new objects. With Python's own 700 it searches for garbage a tenth of the time

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import itertools
 import time
+from typing import get_args
 
 import pytest
 
@@ -12,7 +13,6 @@ from tests.chaos.conftest import Sides
 from tests.chaos.gate import When
 from tests.chaos.rounds import PATIENCE, Rounds, quiet, settle
 from tests.chaos.scenario import AGAIN, CHANGE, COME, LONE, all_routed, booted
-from tests.thorough import FULL
 
 pytestmark = [pytest.mark.kube, pytest.mark.ovn]
 
@@ -24,10 +24,10 @@ class Sweep(Rounds):
         self.once(absent=absent)
         return self.side.gate.fired is not None
 
-    def every(self, numbers: range, whens: tuple[When, ...] = ("before", "after")) -> None:
+    def every(self) -> None:
         began, rounds = time.monotonic(), 0
         fired: dict[str, int] = {}
-        for number, when in itertools.product(numbers, whens):
+        for number, when in itertools.product(range(1, self.writes + 1), get_args(When)):
             rounds += 1
             if self.crash(number, when, absent=number % 2 == 0):
                 assert self.side.gate.fired
@@ -39,19 +39,17 @@ class Sweep(Rounds):
 
 def test_every_write_of_a_pods_life(cluster: Cluster, watch: Watch, side: Sides) -> None:
     sweep = Sweep(cluster, watch, side(), [LONE])
-    sweep.every(range(1, sweep.writes + 1))
+    sweep.every()
 
 
+@pytest.mark.on_demand
 def test_writes_of_a_days_work(cluster: Cluster, watch: Watch, side: Sides) -> None:
-    """Pods, a policy and a Service come, change and go. All writes with ``OVNLOOM_TESTS=full``, else some."""
+    """Pods, a policy and a Service come, change and go."""
     sweep = Sweep(cluster, watch, side(), [COME, CHANGE, AGAIN])
-    if FULL:
-        sweep.every(range(1, sweep.writes + 1))
-    else:
-        sweep.every(range(2, sweep.writes, 8), ("after",))
-        sweep.every(range(5, sweep.writes, 8), ("before",))
+    sweep.every()
 
 
+@pytest.mark.on_demand
 def test_writes_of_the_first_start(cluster: Cluster, watch: Watch, side: Sides) -> None:
     """On an empty database, with pods that wait already."""
     one = side()
@@ -75,7 +73,7 @@ def test_writes_of_the_first_start(cluster: Cluster, watch: Watch, side: Sides) 
     wanted, writes = cluster.state(), len(one.gate.log)
     one.kill()
     fired = 0
-    numbers = range(1, writes + 1) if FULL else range(2, writes, 9)
+    numbers = range(1, writes + 1)
     for number, when in itertools.product(numbers, ("before", "after")):
         first_start(number, when)  # type: ignore[arg-type]  # mypy makes a str of the Literal
         settle(cluster, one, wanted)

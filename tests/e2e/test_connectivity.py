@@ -9,6 +9,8 @@ import sys
 import tarfile
 from pathlib import Path
 
+import pytest
+
 from ovnloom.sandbox.cluster import in_lan
 from ovnloom.sandbox.plan import OUTSIDE
 from tests.e2e.cluster import Cluster
@@ -33,6 +35,7 @@ def test_everything_works(cluster: Cluster) -> None:
     assert code == 1
 
 
+@pytest.mark.on_demand
 def test_what_does_not_work_comes_with_facts(cluster: Cluster, namespace: str, tmp_path: Path) -> None:
     """In a Namespace whose policy lets nobody out."""
     spec = {"podSelector": {}, "policyTypes": ["Egress"]}

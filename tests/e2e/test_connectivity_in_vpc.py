@@ -2,12 +2,15 @@
 
 from __future__ import annotations
 
+import pytest
+
 from tests.e2e.cluster import Cluster, namespace_spec, subnet_spec
 from tests.e2e.test_connectivity import ALWAYS, tried
 
 NAME = "e2e-connectivity"
 
 
+@pytest.mark.on_demand
 def test_everything_but_the_nodes_is_reached(cluster: Cluster) -> None:
     vpc = {"apiVersion": "kubeovn.io/v1", "kind": "Vpc", "metadata": {"name": NAME}, "spec": {"namespaces": [NAME]}}
     blocks = ",".join(block for block in ("10.224.0.0/24", "fd00:224::/112") if ("6" if ":" in block else "4") in cluster.families)

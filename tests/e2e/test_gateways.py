@@ -241,6 +241,7 @@ def test_when_a_gateway_dies_the_next_one_serves(cluster: Cluster, pod: Pod, rec
     cluster.steady()
 
 
+@pytest.mark.on_demand
 def test_a_gateway_that_boots_again_gets_its_share_when_it_has_its_rules(cluster: Cluster, pod: Pod) -> None:
     family = cluster.families[0]
     *_, staying, booting = cluster.plan.nodes

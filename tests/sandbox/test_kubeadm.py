@@ -71,6 +71,7 @@ def bed(plan: Plan, program: Path, options: Options) -> Iterator[Plan]:
     yield two
 
 
+@pytest.mark.on_demand
 def test_from_kubeadm_to_pods_that_talk(bed: Plan) -> None:
     def shell(block: str) -> str:
         home = {f"HELM_{kind}_HOME": str(bed.folder / "helm") for kind in ("CACHE", "CONFIG", "DATA")}

@@ -50,6 +50,7 @@ def ledger(bed: Plan) -> list[list[str]]:
     return [line.split() for line in lines if not line.startswith("kube-ovn-")]
 
 
+@pytest.mark.on_demand
 def test_it_goes_and_comes_again(bed: Plan) -> None:
     """What docs/uninstall.md says, done: first with Helm 4, then with Helm 3."""
     uninstall, _, new_wires, everything = blocks((CHECKOUT / "docs/uninstall.md").read_text(), "sh")

@@ -76,6 +76,7 @@ def test_requests_and_replies_arrive(batch: Batch) -> None:
     assert not wrong, report(wrong, cases)
 
 
+@on_demand
 def test_open_connections_follow_a_change(batch: Batch) -> None:
     site, pairs = batch
     follow_changes(site, pairs)

@@ -347,6 +347,7 @@ def memory(pid: int | str) -> int:
     return int(lines["VmRSS"].split()[0])
 
 
+@pytest.mark.on_demand
 async def test_memory_does_not_grow_with_changes(lab: Lab) -> None:
     lab.bird.start("192.0.2.1")
     async with lab.speaker(subnet(), neighborAddress="192.0.2.2") as speaker:
