@@ -91,7 +91,9 @@ class _Announcer:
                 self._new.add(update.flow)
 
     def settled(self) -> None:
-        flows, self._new = self._new, set()
+        # The flows of a router that is new on this node come in several changes.
+        incomplete = {flow for flow in self._new & self._gateways.keys() if self._gateways[flow] not in self._macs}
+        flows, self._new = self._new - incomplete, incomplete
         for delay in _DELAYS if flows else ():
             asyncio.get_running_loop().call_later(delay, self._announce, flows)
         # With a tunnel down, this node may only believe that the real gateway is dead.
