@@ -80,6 +80,8 @@ def pods(cluster: Cluster) -> Iterator[Pods]:
         cluster.wait("condition=Available", f"deployment/{app}", namespace=home(app))
     found = {app: pod_of(cluster.all("pod", home(app), f"--selector=app={app}")[0]) for app in PORTS}
     call_all(cluster, found)
+    asked = ("get", "--raw", f"/apis/flows.ovnloom.io/v1/flows?namespace={SHOP}")
+    cluster.eventually(lambda: all(name in cluster.kubectl(*asked) for name in (BANK, "mailer")), "the last flows")
     yield found
     cluster.delete("namespace", SHOP, BANK)
 
