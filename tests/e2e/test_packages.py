@@ -5,7 +5,6 @@ from __future__ import annotations
 import shutil
 from pathlib import Path
 
-import pytest
 import yaml
 
 from ovnloom.sandbox import install
@@ -48,7 +47,6 @@ def counted(cluster: Cluster, pod: Pod) -> str:
     )
 
 
-@pytest.mark.on_demand
 def test_a_package_of_somebody_else_works_and_goes(cluster: Cluster, namespace: str, tmp_path: Path) -> None:
     workshop = Workshop(tmp_path, {"loom": str(CHECKOUT / "loom")})
     folder = Path(shutil.copytree(PACKAGE, workshop.home / "beacon"))
