@@ -69,13 +69,15 @@ def replace_pods(cluster: Cluster, label: str, node: str = "") -> None:
 def pings(text: str) -> dict[str, float]:
     """Of ping's output: the longest time (seconds) between two replies with a lost one between them, how many were sent and lost.
 
-    On a busy machine ping itself pauses, so time without a loss is no gap. Fails when there was no reply.
+    On a busy machine ping itself pauses, so time without a loss is no gap. ``lost_at_end`` counts those after the last reply.
+    Fails when there was no reply.
     """
     replies = [(float(stamp), int(number)) for stamp, number in REPLY.findall(text)]
     counts = re.search(r"(\d+) packets transmitted, (\d+) received", text)
     assert counts and len(replies) > 1, text[-1000:]
     gaps = [later - earlier for (earlier, one), (later, next_one) in pairwise(replies) if next_one > one + 1]
-    return {"gap": round(max(gaps, default=0.0), 3), "sent": int(counts[1]), "lost": int(counts[1]) - int(counts[2])}
+    sent, received = map(int, counts.groups())
+    return {"gap": round(max(gaps, default=0.0), 3), "sent": sent, "lost": sent - received, "lost_at_end": sent - replies[-1][1]}
 
 
 PARTS = {
