@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import re
+from functools import partial
 from pathlib import Path
 
 import pytest
@@ -51,8 +52,12 @@ def test_members_of_kube_ovn_are_replaced_and_then_get_tls(box: Box, tmp_path: P
     cluster_id, servers = raft(members, 1)
     assert servers == [f"tcp:[127.0.0.{number}]" for number in NUMBERS], "nobody joined again"
 
-    wait_for(lambda: members.log.read_text().count("ovn-northd is paused until") == len(NUMBERS))
-    assert [members.ask(number, "ovn-northd", "is-paused") for number in NUMBERS] == ["true"] * 3
+    wait_for(lambda: members.log.read_text().count("ovn-northd is paused until") >= len(NUMBERS))  # a readiness probe may restart it
+    for number in NUMBERS:  # a database that does not answer has not been taken over
+        members.started_again(number, "ovnnb_db", members.kill(number, "ovnnb_db"))
+    for number in NUMBERS:
+        assert wait_for(partial(box.run, "ovs-appctl", "-t", f"/tmp/run{number}/ovn-northd.ctl", "is-paused", check=False)) == "true"
+    assert "lock acquired" not in members.log.read_text()
     members.nb("set", "Logical_Router", "old", "external_ids:ovnloom=vpc/uid")
     members.nb("--wait=sb", "sync")
 

@@ -112,23 +112,31 @@ nb_options() { # any member may write: a follower passes it on; writing what is 
 }
 
 # Kube-OVN's rows rely on its patches of OVN. Until the controller has replaced them, the flows that its northd wrote stay as they are.
-has_only_inherited_routers() {
+routers() { # routers -> inherited: all are Kube-OVN's | own | unknown: the database does not answer, for example during an election
   local ids
-  ids=$(ovn-nbctl --no-leader-only -t 10 --db="unix:$RUN_DIR/ovnnb_db.sock" --bare --columns=external_ids list Logical_Router 2>/dev/null)
-  [[ $ids == *vendor=kube-ovn* && $ids != *ovnloom=* ]]
+  if ! ids=$(ovn-nbctl --no-leader-only -t 10 --db="unix:$RUN_DIR/ovnnb_db.sock" --bare --columns=external_ids list Logical_Router 2>/dev/null); then echo unknown
+  elif [[ $ids == *vendor=kube-ovn* && $ids != *ovnloom=* ]]; then echo inherited
+  else echo own; fi
 }
 await_takeover() { # await_takeover PID: false if northd, which is PID, ended
-  has_only_inherited_routers || return 0
-  log "ovn-northd is paused until kube-ovn-controller has taken over the rows of Kube-OVN"
-  while has_only_inherited_routers; do
-    grep -qm1 ovnloom= < <(ovsdb-client -t 60 monitor "unix:$RUN_DIR/ovnnb_db.sock" OVN_Northbound Logical_Router external_ids 2>/dev/null)
-    kill -0 "$1" 2>/dev/null || return 1
+  local logged=""
+  while kill -0 "$1" 2>/dev/null; do
+    case $(routers) in
+    own) return 0 ;;
+    unknown) nap 1 ;;
+    inherited)
+      [ -n "$logged" ] || log "ovn-northd is paused until kube-ovn-controller has taken over the rows of Kube-OVN"
+      logged=yes
+      grep -qm1 ovnloom= < <(ovsdb-client -t 60 monitor "unix:$RUN_DIR/ovnnb_db.sock" OVN_Northbound Logical_Router external_ids 2>/dev/null)
+      ;;
+    esac
   done
+  return 1
 }
 prepare_northd() { # at the start of the pod: northd would wait out a back-off of a second
   await "$RUN_DIR" test -S "$RUN_DIR/ovnnb_db.sock" -a -S "$RUN_DIR/ovnsb_db.sock" || return 1
   paused=()
-  if ((${#MEMBERS[@]} > 1)) || has_only_inherited_routers; then paused=(--dry-run); fi
+  if ((${#MEMBERS[@]} > 1)) || [ "$(routers)" != own ]; then paused=(--dry-run); fi
 }
 run_northd() {
   local nb sb
