@@ -216,9 +216,16 @@ def test_a_drop_is_followed_live(pods: Pods, ko: Ko, record: Callable[[str, obje
     words = ko_argv(cluster.plan, "flows", "--pod", f"shop/{db.name}", "--verdict=dropped", "--since=1h", "--follow")
     with subprocess.Popen(["timeout", "120", *words], stdout=subprocess.PIPE, text=True) as watch:
         assert watch.stdout and any(f"shop/{web.name} -> shop/{db.name} 5432/tcp" in line for line in watch.stdout)
-        cluster.inside(web, "bash", "-c", f"echo >/dev/udp/{db.addresses[cluster.families[0]]}/77")
-        sent, line = time.monotonic(), next(line for line in watch.stdout if " 77/udp" in line)
-        record("seconds until a drop is shown", round(time.monotonic() - sent, 2))
+        script = f"echo ready; while read port; do echo >/dev/udp/{db.addresses[cluster.families[0]]}/$port; done"
+        shell, delays = cluster.kubectl_argv("-n", SHOP, "exec", "-i", web.name, "--", "bash", "-c", script), []
+        with subprocess.Popen(shell, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True) as sender:
+            assert sender.stdout and sender.stdout.readline()
+            for port in range(71, 76):
+                sent = time.monotonic()
+                print(port, file=sender.stdin, flush=True)
+                line = next(line for line in watch.stdout if f" {port}/udp" in line)
+                delays.append(round(time.monotonic() - sent, 2))
+        record("seconds until a drop is shown", delays)
         watch.terminate()
     assert "NetworkPolicy shop/db-access: no ingress rule allows it" in line
     flow = json.loads(ko.says("flows", "-n", SHOP, "--port=6379", "-o", "json").splitlines()[-1])
