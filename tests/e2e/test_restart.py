@@ -18,6 +18,7 @@ import pytest
 from tests.e2e.cluster import SYSTEM, TOOLS, Cluster, Pod, namespace_spec, ping, pod_spec
 from tests.e2e.interfaces import Neighbours, neighbours
 from tests.e2e.stream import Stream
+from tests.thorough import on_demand
 
 NAMESPACE = "e2e-restart"
 PORT = 7000
@@ -88,7 +89,8 @@ PARTS = {
 }
 
 
-@pytest.mark.parametrize("part", PARTS)
+# test_upgrade.py restarts all parts under traffic too. Those on the nodes also have to keep secondary interfaces.
+@pytest.mark.parametrize("part", [part if part in ("agent", "ovs-ovn") else pytest.param(part, marks=on_demand) for part in PARTS])
 def test_traffic_survives_a_restart(
     cluster: Cluster, pods: tuple[Pod, Pod], interfaces: Neighbours, record: Callable[[str, object], None], part: str
 ) -> None:

@@ -10,15 +10,14 @@ from tests.agent.node import sh
 from tests.functional.apiserver import ApiServer
 from tests.functional.encryption.nodes import Site
 from tests.functional.encryption.test_packets import api, rotate
-from tests.thorough import FULL, on_demand
 
 __all__ = ["api"]
-pytestmark = pytest.mark.kernel
+pytestmark = [pytest.mark.kernel, pytest.mark.on_demand]
 
 
-@pytest.mark.parametrize(("tunnel", "version"), [("geneve", 4), pytest.param("vxlan", 6, marks=on_demand)])
+@pytest.mark.parametrize(("tunnel", "version"), [("geneve", 4), ("vxlan", 6)])
 def test_the_wire_shows_nothing(api: ApiServer, tunnel: str, version: int) -> None:
-    """In the full tier, a rotation of keys also loses nothing."""
+    """A rotation of keys also loses nothing."""
     sh("modprobe", "openvswitch")
     with ExitStack() as stack:
         site = Site(api, stack, "system", tunnel, version)
@@ -29,6 +28,5 @@ def test_the_wire_shows_nothing(api: ApiServer, tunnel: str, version: int) -> No
             machine.wait_for_peer("encrypted")
             assert machine.sh("ip -br link show type wireguard")
         assert not site.is_readable()
-        if FULL:
-            with site.lossless(), site.secret():
-                rotate(site)
+        with site.lossless(), site.secret():
+            rotate(site)

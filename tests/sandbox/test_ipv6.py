@@ -28,6 +28,7 @@ def cluster(plan: Plan) -> Cluster:
     return Cluster(six)
 
 
+@pytest.mark.on_demand
 def test_services_names_and_the_way_out(cluster: Cluster) -> None:
     for node in cluster.plan.nodes:
         assert cluster.on(node, "ip", "-4", "-o", "address").split()[1:4] == ["lo", "inet", "127.0.0.1/8"]
