@@ -112,7 +112,7 @@ nb_options() { # any member may write: a follower passes it on; writing what is 
 }
 
 # Kube-OVN's rows rely on its patches of OVN. Until the controller has replaced them, the flows that its northd wrote stay as they are.
-routers() { # routers -> inherited: all are Kube-OVN's | own | unknown: the database does not answer, for example during an election
+router_ownership() { # router_ownership -> inherited: all are Kube-OVN's | own | unknown: the database does not answer, for example during an election
   local ids
   if ! ids=$(ovn-nbctl --no-leader-only -t 10 --db="unix:$RUN_DIR/ovnnb_db.sock" --bare --columns=external_ids list Logical_Router 2>/dev/null); then echo unknown
   elif [[ $ids == *vendor=kube-ovn* && $ids != *ovnloom=* ]]; then echo inherited
@@ -121,9 +121,9 @@ routers() { # routers -> inherited: all are Kube-OVN's | own | unknown: the data
 await_takeover() { # await_takeover PID: false if northd, which is PID, ended
   local logged=""
   while kill -0 "$1" 2>/dev/null; do
-    case $(routers) in
+    case $(router_ownership) in
     own) return 0 ;;
-    unknown) nap 1 ;;
+    unknown) log "ovn-northd stays paused: the northbound database does not answer"; nap 1 ;;
     inherited)
       [ -n "$logged" ] || log "ovn-northd is paused until kube-ovn-controller has taken over the rows of Kube-OVN"
       logged=yes
@@ -136,7 +136,7 @@ await_takeover() { # await_takeover PID: false if northd, which is PID, ended
 prepare_northd() { # at the start of the pod: northd would wait out a back-off of a second
   await "$RUN_DIR" test -S "$RUN_DIR/ovnnb_db.sock" -a -S "$RUN_DIR/ovnsb_db.sock" || return 1
   paused=()
-  if ((${#MEMBERS[@]} > 1)) || [ "$(routers)" != own ]; then paused=(--dry-run); fi
+  if ((${#MEMBERS[@]} > 1)) || [ "$(router_ownership)" != own ]; then paused=(--dry-run); fi
 }
 run_northd() {
   local nb sb
@@ -156,12 +156,12 @@ slow_down() { # slow_down PID FILE: a paused northd of OVN 25.03 takes a whole C
 }
 started_northd() {
   ((${#paused[@]})) || return 0
-  local waiting=$RUN_DIR/ovn-northd.$1.waiting
+  local waiting=$RUN_DIR/ovn-northd.$1.waiting ended=""
   touch "$waiting"
   slow_down "$1" "$waiting" &
-  await_conversion nb "$1" && await_conversion sb "$1" && await_takeover "$1"
+  await_conversion nb "$1" && await_conversion sb "$1" && await_takeover "$1" || ended=yes
   rm -f "$waiting"
-  ask_when_there ovn-northd "$1" resume
+  [ -n "$ended" ] || ask_when_there ovn-northd "$1" resume # its successor has the same socket, and must stay paused
 }
 stop_northd() { ovs-appctl -T 3 -t "$RUN_DIR/ovn-northd.ctl" exit >/dev/null 2>&1 || kill -TERM "$1" 2>/dev/null; }
 run_central() {
