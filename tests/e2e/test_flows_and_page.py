@@ -19,9 +19,10 @@ from ovnloom.sandbox.cluster import in_lan, ko_argv
 from ovnloom.sandbox.command import CommandFailed
 from ovnloom.sdk.names import LOGICAL_SWITCH
 from tests.browser import PATIENCE_MS, Tab, opened
-from tests.e2e.cluster import AGNHOST, Cluster, Json, Pod, curl, namespace_spec, pod_of, pod_spec
+from tests.e2e.cluster import AGNHOST, TOOLS, Cluster, Json, Pod, curl, namespace_spec, pod_of, pod_spec
 from tests.e2e.test_kubectl_ko import Ko, ko
 from tests.plugins.acl.words import network_policy
+from tests.thorough import on_demand
 
 __all__ = ["ko"]
 SHOP, BANK, TENANT = "shop", "billing", "--as=shop-owner"
@@ -230,6 +231,25 @@ def test_a_drop_is_followed_live(pods: Pods, ko: Ko, record: Callable[[str, obje
     assert "NetworkPolicy shop/db-access: no ingress rule allows it" in line
     flow = json.loads(ko.says("flows", "-n", SHOP, "--port=6379", "-o", "json").splitlines()[-1])
     assert (flow["source"]["workload"], flow["service"]["name"], flow["verdict"]) == ("catalog", "cache", "allowed")
+
+
+@on_demand
+def test_plan_does_not_take_a_stray_reply_for_a_connection(pods: Pods, ko: Ko) -> None:
+    cluster, db = ko.cluster, pods["db"]
+    [stray] = cluster.run_pods(BANK, pod_spec(BANK, "stray", node=db.node, image=TOOLS, command=("sleep", "infinity")))
+    script = """import socket, struct, sys
+family, syn_ack = socket.AF_INET6 if ":" in sys.argv[1] else socket.AF_INET, struct.pack("!HHIIBBHI", 80, 49000, 1, 1, 0x50, 0x12, 1000, 0)
+socket.socket(family, socket.SOCK_RAW, socket.IPPROTO_TCP).sendto(syn_ack, (sys.argv[1], 0))
+socket.socket(family, socket.SOCK_DGRAM).sendto(b"?", (sys.argv[1], 49001))"""
+
+    def both_are_seen() -> bool:
+        cluster.inside(stray, "python3", "-c", script, db.addresses[cluster.families[0]])
+        shown = ko.says("flows", "-n", BANK)
+        return "49000/tcp" in shown and "49001/udp" in shown
+
+    cluster.eventually(both_are_seen, "the flows of the stray Pod")
+    asked = cluster.kubectl("get", "--raw", "/apis/flows.ovnloom.io/v1/questions")
+    assert "49001" in asked and "49000" not in asked
 
 
 def test_suggested_policies_allow_what_was_seen_and_nothing_else(pods: Pods, ko: Ko) -> None:

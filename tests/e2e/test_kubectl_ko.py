@@ -15,6 +15,7 @@ import pytest
 
 from ovnloom.sandbox.cluster import ko_argv
 from tests.e2e.cluster import PORT, SYSTEM, TOOLS, Cluster, Pod, namespace_spec, ping, pod_spec
+from tests.thorough import on_demand
 
 NAMESPACE = f"e2e-ko-{os.getpid()}"
 
@@ -192,6 +193,30 @@ def test_a_backup_is_restored(ko: Ko, pods: tuple[Pod, Pod]) -> None:
     ko.says("nbctl", "ls-del", "by-hand")
     [after] = ko.cluster.run_pods(NAMESPACE, pod_spec(NAMESPACE, "after", node="node1", image=TOOLS, command=("sleep", "infinity")))
     ko.cluster.inside(after, *ping(late.addresses["4"]))
+
+
+@on_demand
+@pytest.mark.alone
+def test_reload_replaces_every_pod(ko: Ko, pods: tuple[Pod, Pod]) -> None:
+    cluster = ko.cluster
+
+    def running() -> set[str]:
+        heads = [pod["metadata"] for pod in cluster.all("pod", SYSTEM, "--field-selector=status.phase=Running")]
+        return {head["name"] for head in heads if "ovn" in head["name"] and "deletionTimestamp" not in head}
+
+    before = running()
+    ko.says("reload")
+    after = running()
+    assert before and len(after) == len(before) and not before & after
+    for address in pods[1].addresses.values():
+        cluster.inside(pods[0], *ping(address))
+
+    def flows_are_shown() -> bool:
+        cluster.inside(pods[0], *ping(address))
+        return f"{NAMESPACE}/p0 -> {NAMESPACE}/p1" in ko.run("flows", "-n", NAMESPACE).stdout
+
+    cluster.eventually(flows_are_shown, "flows from the new agents")
+    cluster.eventually(lambda: NAMESPACE in cluster.kubectl("get", "--raw", "/apis/page.ovnloom.io/v1/views"), "the page")
 
 
 @pytest.mark.alone
