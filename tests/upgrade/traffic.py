@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import json
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Callable, Container, Iterator, Mapping
 from contextlib import contextmanager
 from dataclasses import dataclass, field
 from functools import partial
@@ -15,6 +15,7 @@ from tests.e2e.stream import Stream
 from tests.e2e.test_restart import PROBE, pings
 
 ECHO_PORT, FORBIDDEN_PORT, INTERVAL = 7000, 7001, 0.05
+IN_FLIGHT = 20  # pings that may be unanswered at the end
 ECHO = ("python3", "-c", PROBE, "serve", str(ECHO_PORT))
 PING = f"ping -D -n -i {INTERVAL} -W 1 $0 & p=$!; read end; kill -INT $p; wait $p"
 SEND = f"""import select, socket, sys
@@ -63,8 +64,8 @@ class Traffic:
             self.cluster.eventually(partial(connects, path), name)
 
     @contextmanager
-    def running(self) -> Iterator[None]:
-        """Fails if a connection breaks or a forbidden packet arrives."""
+    def running(self, *, may_stall: Container[str] = ()) -> Iterator[None]:
+        """Fails if a connection breaks, a forbidden packet arrives, or a ping never resumes on a path that is not in *may_stall*."""
         self.await_paths()
         streams: dict[tuple[str, str], Stream] = {}
         try:
@@ -87,6 +88,8 @@ class Traffic:
         assert not {name: self.figures[name] for name in self.forbidden if self.figures[name]["arrived"] or not self.figures[name]["sent"]}
         connections = {name: self.figures[name]["tcp"] for name in self.paths}
         assert not {name: tcp for name, tcp in connections.items() if "error" in tcp or tcp["sent"] != tcp["came"]}
+        pinged = {name: self.figures[name]["ping"] for name, path in self.paths.items() if path.pings and name not in may_stall}
+        assert not {name: ping for name, ping in pinged.items() if "error" in ping or ping["lost_at_end"] > IN_FLIGHT}
 
 
 def _figure(kind: str, output: str) -> object:
