@@ -141,7 +141,8 @@ def traffic_of(cluster: Cluster) -> Traffic:
 
     paths = {
         "Pod to Pod, by a policy": Path(within["client"], PODS["server"][2]),
-        "ClusterIP": Path(within["stranger"], SERVICE, pings=False),
+        # A restarted userspace switch cannot translate a backend's retransmission, which resets the connection (docs/upgrade.md).
+        "ClusterIP": Path(within["stranger"], SERVICE, pings=False, probe="upload"),
         "ClusterIP, to the client itself": Path(within["client"], SERVICE, pings=False),
         "NodePort": Path(outside, management(2), NODE_PORT, pings=False),
         "natOutgoing": Path(within["client"], management(OUTSIDE)),

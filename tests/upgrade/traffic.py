@@ -38,6 +38,7 @@ class Path(NamedTuple):
     address: str
     port: int = ECHO_PORT
     pings: bool = True
+    probe: str = "hold"
 
 
 def inside(cluster: Cluster, pod: Pod) -> Place:
@@ -74,7 +75,7 @@ class Traffic:
                 assert streams[name, "arrived"].next_line() == "listening\n"
                 streams[name, "sent"] = Stream(inside(self.cluster, sender)("python3", "-c", SEND, receiver.addresses["4"]))
             for name, path in self.paths.items():
-                streams[name, "tcp"] = Stream(path.source("python3", "-c", PROBE, "hold", path.address, str(path.port), str(INTERVAL)))
+                streams[name, "tcp"] = Stream(path.source("python3", "-c", PROBE, path.probe, path.address, str(path.port), str(INTERVAL)))
                 assert streams[name, "tcp"].next_line() == "held\n"
                 if path.pings:
                     streams[name, "ping"] = Stream(path.source("sh", "-c", PING, path.address))
