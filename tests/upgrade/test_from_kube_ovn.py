@@ -40,7 +40,7 @@ OVN_FIP, OVN_SNAT, NAT_FIP, NAT_SNAT = in_vlan(10, 150), in_vlan(10, 151), manag
 WIRE = "ovn-vpc-external-network"
 KILLED_AFTER = 2  # seconds in a step
 SERVICE, NODE_PORT = "10.96.9.9", 30700
-NAT_PATHS = ("FIP of the NAT gateway", "SNAT of the NAT gateway")  # after a rollback, Kube-OVN's gateway forwards before it has its rules
+STALLED_BY_ROLLBACK = ("SNAT of the NAT gateway",)  # Kube-OVN's gateway forwards before it has its rules
 PODS = {  # Namespace, node and address
     "client": ("shop", "node1", "10.16.9.1"),
     "server": ("shop", "node2", "10.16.9.2"),
@@ -244,7 +244,7 @@ def test_takeover(cluster: Cluster) -> None:
 
 def test_rollback(cluster: Cluster) -> None:
     before = addresses(cluster)
-    with traffic_of(cluster).running(may_stall=NAT_PATHS):
+    with traffic_of(cluster).running(may_stall=STALLED_BY_ROLLBACK):
         migrate(cluster, "rollback")
         check_new_pod(cluster)
     assert addresses(cluster) == before
@@ -252,7 +252,7 @@ def test_rollback(cluster: Cluster) -> None:
 
 
 def test_each_step_is_interrupted(cluster: Cluster) -> None:
-    with traffic_of(cluster).running(may_stall=NAT_PATHS):
+    with traffic_of(cluster).running(may_stall=STALLED_BY_ROLLBACK):
         migrate_with_interruptions(cluster, "start")
         check_is_ours(cluster)
         migrate_with_interruptions(cluster, "rollback")
@@ -262,7 +262,7 @@ def test_each_step_is_interrupted(cluster: Cluster) -> None:
 @pytest.mark.parametrize("step", ["node1", "controller"])
 def test_rollback_from_the_middle(cluster: Cluster, step: str) -> None:
     before = addresses(cluster)
-    with traffic_of(cluster).running(may_stall=NAT_PATHS):
+    with traffic_of(cluster).running():
         migrate(cluster, "start")  # it stops after the first node
         if step != "node1":
             migrate(cluster, "start", f"--stop-after={step}")
