@@ -453,7 +453,8 @@ def _made(plugin: type[Plugin] | Plugin, cluster: ClusterConfig) -> Plugin:
     made = plugin if isinstance(plugin, Plugin) else plugin(plugin.config_class(), cluster)
     if not made.name:
         value = f"{type(made).__module__}:{type(made).__qualname__}"
-        named = (entry.name for group in (CONTROLLER, AGENT) for entry in entry_points(group=group) if entry.value == value)
+        installed = entry_points(value=value)  # reads the metadata of every distribution, so once for both groups
+        named = (entry.name for group in (CONTROLLER, AGENT) for entry in installed.select(group=group))
         made.name = next(named, re.sub(r"(?<!^)(?=[A-Z])", "-", type(made).__name__).lower())
     return made
 
