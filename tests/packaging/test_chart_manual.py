@@ -20,6 +20,7 @@ from tests.packaging.chart import CHART, UNVALIDATED_HELM
 from tests.packaging.test_install import MERGE, SYSTEM, Cluster, cluster
 
 __all__ = ["cluster"]
+pytestmark = pytest.mark.kube
 
 BEGINNING, *SECTIONS = repository.text("docs/install.md").split("\n## ")
 PARTS = {part.partition("\n")[0]: part for part in SECTIONS} | {"": BEGINNING}
