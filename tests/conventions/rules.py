@@ -8,6 +8,7 @@ from __future__ import annotations
 import ast
 import re
 from collections.abc import Collection, Iterator
+from functools import cache
 from itertools import pairwise
 
 # Kube-OVN's own metrics keep their names; what it calls them starts with one of these.
@@ -20,9 +21,23 @@ KEY_PREFIXES = ("ovn.kubernetes.io/", "ovnloom.io/")
 METRIC_CLASSES = {"Counter", "Gauge", "Histogram", "Summary", "Info", "Enum"}
 
 
+@cache
+def nodes(module: ast.Module) -> tuple[ast.AST, ...]:
+    """Lists all nodes of *module*, once for all rules."""
+    return tuple(ast.walk(module))
+
+
+def statements(holder: ast.AST) -> Iterator[ast.AST]:
+    """Yields the statements in *holder* at any depth, without looking into expressions, which are most of a tree."""
+    for field in ("body", "handlers", "cases", "orelse", "finalbody"):
+        for inner in getattr(holder, field, ()):
+            yield inner
+            yield from statements(inner)
+
+
 def relative_imports(module: ast.Module, parts: Collection[str]) -> Iterator[str]:
     """Imports that are relative, or name a part without ``ovnloom.`` (tests apart, which are no part of the package)."""
-    for node in ast.walk(module):
+    for node in statements(module):
         if isinstance(node, ast.ImportFrom) and node.level:
             yield f"line {node.lineno}: a relative import; write ovnloom.…"
         names = (
@@ -39,7 +54,7 @@ def relative_imports(module: ast.Module, parts: Collection[str]) -> Iterator[str
 
 def identifiers(module: ast.Module) -> Iterator[tuple[str, int]]:
     """Every name that the code gives or uses, with its line."""
-    for node in ast.walk(module):
+    for node in nodes(module):
         match node:
             case ast.Name(id=name) | ast.Attribute(attr=name) | ast.arg(arg=name):
                 yield name, node.lineno
@@ -51,13 +66,14 @@ def identifiers(module: ast.Module) -> Iterator[tuple[str, int]]:
                 yield from ((part, node.lineno) for part in name.split("."))
 
 
-def words(name: str) -> set[str]:
+@cache
+def words(name: str) -> frozenset[str]:
     """``natOutgoing``, ``NAT_OUTGOING`` and ``nat_outgoing`` are nat and outgoing; ``setQoS`` holds qos: humps side by side are joined."""
     found: set[str] = set()
     for piece in name.split("_"):
         humps = [hump.lower() for hump in re.findall(r"[A-Z]+(?![a-z])|[A-Z]?[a-z]+", piece)]
         found |= {*humps, *(one + other for one, other in pairwise(humps))}
-    return found
+    return frozenset(found)
 
 
 def feature_names(module: ast.Module, features: Collection[str], allowed: Collection[str] = ()) -> Iterator[str]:
@@ -72,7 +88,7 @@ def _docstrings(module: ast.Module) -> set[int]:
     holders = (ast.Module, ast.ClassDef, ast.FunctionDef, ast.AsyncFunctionDef)
     return {
         id(node.body[0].value)
-        for node in ast.walk(module)
+        for node in (module, *statements(module))
         if isinstance(node, holders) and node.body and isinstance(node.body[0], ast.Expr) and isinstance(node.body[0].value, ast.Constant)
     }
 
@@ -80,7 +96,7 @@ def _docstrings(module: ast.Module) -> set[int]:
 def spelled_keys(module: ast.Module) -> Iterator[str]:
     """Text, docstrings apart, that spells the prefix of an annotation key."""
     docstrings = _docstrings(module)
-    for node in ast.walk(module):
+    for node in nodes(module):
         if isinstance(node, ast.Constant) and isinstance(node.value, str) and id(node) not in docstrings:
             for prefix in KEY_PREFIXES:
                 if prefix in node.value:
@@ -98,7 +114,7 @@ def reserved(module: ast.Module) -> Iterator[tuple[str, int]]:
 
 
 def _reservations(module: ast.Module) -> Iterator[ast.Call]:
-    for node in ast.walk(module):
+    for node in nodes(module):
         if isinstance(node, ast.Call) and isinstance(node.func, ast.Name) and node.func.id == "reserve_priority":
             yield node
 
@@ -106,7 +122,7 @@ def _reservations(module: ast.Module) -> Iterator[ast.Call]:
 def spelled_priorities(module: ast.Module, taken: Collection[int]) -> Iterator[str]:
     """Reserved numbers outside their reservation, and numbers given as a row's priority."""
     inside = {id(argument) for call in _reservations(module) for argument in call.args}
-    for node in ast.walk(module):
+    for node in nodes(module):
         if isinstance(node, ast.Constant) and type(node.value) is int and node.value in taken and id(node) not in inside:
             yield f"line {node.lineno}: {node.value} is a reserved priority; use the name it was given"
         if isinstance(node, ast.Dict):
@@ -119,11 +135,11 @@ def metric_names(module: ast.Module) -> Iterator[str]:
     """Metrics whose name is no literal, or of no known prefix, or (counters) ends in ``_total``, which the client adds."""
     plain = {
         alias.asname or alias.name
-        for node in ast.walk(module)
+        for node in statements(module)
         if isinstance(node, ast.ImportFrom) and node.module == "collections"
         for alias in node.names
     }
-    for node in ast.walk(module):
+    for node in nodes(module):
         if not isinstance(node, ast.Call) or (isinstance(node.func, ast.Name) and node.func.id in plain):
             continue
         called = node.func.attr if isinstance(node.func, ast.Attribute) else node.func.id if isinstance(node.func, ast.Name) else ""

@@ -57,7 +57,7 @@ def test_no_module_lies_idle() -> None:
     """Each module of the product is imported by another one: what only its own test uses is deleted."""
     imported = set()
     for path in repository.python("core", "sdk", "plugins", "agent", "cli", "cni", "sandbox"):
-        for node in ast.walk(repository.tree(path)):
+        for node in rules.statements(repository.tree(path)):
             if isinstance(node, ast.ImportFrom) and node.module:
                 imported |= {node.module, *(f"{node.module}.{alias.name}" for alias in node.names)}
             elif isinstance(node, ast.Import):

@@ -9,7 +9,7 @@ from functools import cache
 import pytest
 
 from ovnloom.core import hooks
-from tests.conventions import repository, signatures
+from tests.conventions import repository, rules, signatures
 
 MANUAL = repository.sections(repository.text("docs/hooks.md"))
 HOOKS = [(side, name) for side in signatures.SIDES for name in signatures.names(side)]
@@ -39,7 +39,7 @@ def functions(part: str, decorator: str = "") -> frozenset[str]:
     return frozenset(
         node.name
         for path in repository.python(part)
-        for node in ast.walk(repository.tree(path))
+        for node in rules.statements(repository.tree(path))
         if isinstance(node, ast.FunctionDef | ast.AsyncFunctionDef)
         and (not decorator or any(isinstance(mark, ast.Name) and mark.id == decorator for mark in node.decorator_list))
     )
