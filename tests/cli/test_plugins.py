@@ -5,6 +5,7 @@ from __future__ import annotations
 import json
 import re
 import shutil
+import tomllib
 from importlib import invalidate_caches
 from importlib.metadata import entry_points, version
 from pathlib import Path
@@ -20,6 +21,7 @@ from ovnloom.core.plugin_host.loading import load
 from ovnloom.core.plugin_host.plugins import CONTROLLER, PluginSet
 from ovnloom.sdk import PODS, Kind, Object, Plugin, Status, conventions, hookimpl
 from tests.conventions.repository import ROOT
+from tests.thorough import on_demand
 from tests.workshop import Workshop
 
 
@@ -33,6 +35,7 @@ def workshop(tmp_path: Path) -> Workshop:
 EXAMPLES = {path.name: path for path in sorted((ROOT / "examples").iterdir())} | {"beacon": ROOT / "tests" / "e2e" / "package"}
 
 
+@on_demand
 @pytest.mark.parametrize("name", EXAMPLES)
 def test_examples_keep_the_rules(name: str, workshop: Workshop) -> None:
     shutil.copytree(EXAMPLES[name], workshop.home / name, ignore=shutil.ignore_patterns("__pycache__", "*.egg-info", "build"))
@@ -40,6 +43,22 @@ def test_examples_keep_the_rules(name: str, workshop: Workshop) -> None:
     assert re.search(rf"(?m)^ca {name} +{name} 1\.0\.0$", printed), printed
 
 
+def test_a_new_plugin_keeps_the_rules(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    plugins.new("fresh-port", tmp_path)
+    package = tmp_path / "fresh-port"
+    project = tomllib.loads((package / "pyproject.toml").read_text())["project"]
+    entry = project["entry-points"][CONTROLLER]["fresh-port"]
+    installed = package / "fresh_port.egg-info"
+    installed.mkdir()
+    (installed / "PKG-INFO").write_text("Metadata-Version: 2.1\nName: fresh-port\nVersion: 1\n")
+    (installed / "entry_points.txt").write_text(f"[{CONTROLLER}]\nfresh-port = {entry}\n")
+    monkeypatch.syspath_prepend(str(package))
+    plugin = conventions.installed("fresh-port")
+    for rule in conventions.RULES:
+        assert not conventions.faults(rule, plugin), rule.__name__
+
+
+@on_demand
 def test_the_tutorial_leads_to_a_plugin_that_works(workshop: Workshop) -> None:
     """The part of docs/plugins.md that needs no cluster; tests/e2e/test_tutorial.py has the rest."""
     printed = workshop.run("Make the package", "Change it", "Ask what would be loaded")

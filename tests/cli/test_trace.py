@@ -21,7 +21,8 @@ from ovnloom.plugins.node.plugin import NodePlugin
 from ovnloom.plugins.service.plugin import ServicePlugin
 from ovnloom.plugins.subnet.plugin import SubnetPlugin
 from ovnloom.plugins.vpc.plugin import VpcPlugin
-from ovnloom.sdk.testing import FakeCluster, cluster_with, pod
+from ovnloom.sdk.testing import FakeCluster, pod
+from tests.copies import default_cluster
 from tests.plugins.acl.words import network_policy, node, security_group, subnet
 from tests.plugins.service.words import endpoint, piece, service
 from tests.plugins.subnet.test_attachments import network
@@ -245,7 +246,7 @@ def test_pods_of_two_vpcs_with_the_same_addresses() -> None:
 @pytest.fixture(scope="module")
 def interfaces() -> FakeCluster:
     """Pods with interfaces in the networks ``blue`` (``a``, ``b``), ``red`` in a Vpc of its own (``b``), and ``lan`` of macvlan (``b``)."""
-    cluster = cluster_with()
+    cluster = default_cluster()
     lan = {"type": "macvlan", "ipam": {"type": "kube-ovn", "provider": "lan.default"}}
     cluster.apply(network("blue"), network("red"), network("lan", lan))
     cluster.apply(attached_subnet("blue", "10.91.0.0/24"), attached_subnet("lan", "172.20.0.0/24", "lan.default"))

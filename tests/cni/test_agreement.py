@@ -7,10 +7,11 @@ import os
 from typing import TYPE_CHECKING
 
 import pytest
-from hypothesis import HealthCheck, example, given, settings
+from hypothesis import HealthCheck, example, given
 from hypothesis import strategies as st
 
 from ovnloom.cni import shim
+from tests.generated import examples
 
 if TYPE_CHECKING:
     from collections.abc import Callable
@@ -18,7 +19,7 @@ if TYPE_CHECKING:
     from tests.cni.conftest import Agent, Plugin
 
 HERE = "HERE"  # stands for the agent's path
-fuzz = settings(max_examples=150, deadline=None, suppress_health_check=[HealthCheck.function_scoped_fixture])
+fuzz = examples(25, full=150, suppress_health_check=[HealthCheck.function_scoped_fixture])
 
 scalars = (
     st.none() | st.booleans() | st.integers() | st.floats() | st.text(max_size=8) | st.sampled_from([HERE, "kube-ovn", "1.1.0", "x" * 107])
@@ -127,7 +128,7 @@ def test_any_answer(natives: list[Plugin], twin: Plugin, listener: Agent, answer
     agree(natives, twin, listener, listener.config(), {})
 
 
-@settings(max_examples=500, deadline=None)
+@examples(100, full=500)
 @given(spoiled(configs.map(lambda text: text.encode("utf-8", "surrogatepass"))))
 def test_the_twin_reads_what_python_reads(data: bytes) -> None:
     def refuse(name: str) -> object:

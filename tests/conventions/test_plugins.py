@@ -4,24 +4,48 @@ from __future__ import annotations
 
 import configparser
 import tomllib
+from collections.abc import Mapping
 from functools import cache
 from importlib import import_module
+from typing import Any
 
 import pytest
 
 from ovnloom.core.plugin_host.plugins import AGENT, CONTROLLER, NoSettings, Plugin
 from ovnloom.sdk import conventions
+from ovnloom.sdk.testing import FakeCluster
 from tests.conventions import repository
+from tests.copies import built_once
+from tests.thorough import FULL
 
 STANDARD = {
     "__init__.py", "plugin.py", "model.py", "rows.py", "validate.py", "settings.py", "agent.py", "commands.py", "metrics.py", "fields.py",
     "rbac.yaml", "admission.yaml", "manifests.yaml", "README.md", "crds",
 }  # fmt: skip
 PLUGINS = repository.plugins()
-installed = cache(conventions.installed)  # no rule changes it
 every_plugin = pytest.mark.parametrize("name", PLUGINS)
 
 
+class Installed(conventions.Installed):
+    """Renders the cluster without objects once for all rules."""
+
+    def cluster(self, *objects: Mapping[str, Any]) -> FakeCluster:
+        made = empty_cluster(self.name)
+        made.apply(*objects)
+        return made
+
+
+@cache
+def installed(name: str) -> Installed:
+    return Installed(name, conventions.installed(name).entries)
+
+
+@built_once
+def empty_cluster(name: str) -> FakeCluster:
+    return conventions.Installed.cluster(installed(name))
+
+
+@cache
 def entry_points(group: str) -> dict[str, str]:
     project = tomllib.loads(repository.text("pyproject.toml"))["project"]
     found: dict[str, str] = project["entry-points"].get(group, {})
@@ -71,6 +95,8 @@ def test_entry_points_name_their_folder(name: str) -> None:
 
 @every_plugin
 @pytest.mark.parametrize("rule", conventions.RULES, ids=lambda rule: rule.__name__)
-def test_rule(name: str, rule: conventions.Rule) -> None:
+def test_rule(name: str, rule: conventions.Rule, monkeypatch: pytest.MonkeyPatch) -> None:
     """What holds for plugins of others, too."""
+    if not FULL:  # one more call for each pod breaks the rule at any size
+        monkeypatch.setattr(conventions, "MANY", conventions.FEW + 15)
     assert not conventions.faults(rule, installed(name))

@@ -7,7 +7,8 @@ from msgspec.structs import replace
 from ovnloom.core.kube.kinds import IPS, PODS
 from ovnloom.core.kube.resource import Key
 from ovnloom.core.ovn.ops import Update
-from ovnloom.sdk.testing import FakeCluster, cluster_with, pod
+from ovnloom.sdk.testing import FakeCluster, pod
+from tests.copies import default_cluster
 
 NAMES = [f"p{number}" for number in range(6)]
 
@@ -26,7 +27,7 @@ def unpublish(cluster: FakeCluster) -> None:
 
 
 def test_addresses_stay_from_one_leader_to_the_next() -> None:
-    cluster = cluster_with()
+    cluster = default_cluster()
     cluster.apply(*map(pod, NAMES))
     before = rows(cluster)
     unpublish(cluster)
@@ -41,7 +42,7 @@ def test_addresses_stay_from_one_leader_to_the_next() -> None:
 
 def test_a_port_that_gets_frames_to_unknown_addresses_keeps_its_own() -> None:
     """OVN has a word for that among the port's addresses."""
-    cluster = cluster_with()
+    cluster = default_cluster()
     cluster.apply(*map(pod, NAMES))
     before = rows(cluster)
     for name, addresses in before.items():
@@ -53,7 +54,7 @@ def test_a_port_that_gets_frames_to_unknown_addresses_keeps_its_own() -> None:
 
 
 def test_another_pod_of_the_same_name_is_another_pod() -> None:
-    cluster = cluster_with()
+    cluster = default_cluster()
     cluster.apply(*map(pod, NAMES))
     before = rows(cluster)
     unpublish(cluster)

@@ -19,7 +19,8 @@ from ovnloom.plugins.node.plugin import NodePlugin
 from ovnloom.plugins.service.plugin import ServicePlugin
 from ovnloom.plugins.subnet.plugin import SubnetPlugin
 from ovnloom.plugins.vpc.plugin import VpcPlugin
-from ovnloom.sdk.testing import FakeCluster, cluster_with
+from ovnloom.sdk.testing import FakeCluster
+from tests.copies import default_cluster
 
 PREFIX = "ovn.kubernetes.io/"
 
@@ -155,7 +156,7 @@ def test_what_may_heal_or_works_without_is_only_told(world: FakeCluster, group: 
 
 @pytest.fixture(scope="module")
 def with_all_plugins() -> FakeCluster:
-    cluster = cluster_with()
+    cluster = default_cluster()
     cluster.apply("""
 apiVersion: kubeovn.io/v1
 kind: Vpc

@@ -10,6 +10,7 @@ import json
 import re
 from collections import Counter
 from collections.abc import Iterator
+from itertools import islice
 from pathlib import Path
 from typing import Any
 
@@ -28,10 +29,12 @@ from ovnloom.plugins.vip.model import VIPS
 from ovnloom.plugins.vip.plugin import VipPlugin
 from ovnloom.plugins.vpc.plugin import VpcPlugin
 from ovnloom.sdk.testing import FakeCluster
+from tests.thorough import FULL
 
 Json = dict[str, Any]
 
 VECTORS = Path(__file__).parents[1] / "vectors" / "webhook.jsonl.gz"
+STEP = 1 if FULL else 5  # from one vector that is asked to the next
 WORKLOADS = ("Pod", "Deployment", "StatefulSet", "DaemonSet", "Job", "CronJob")
 HELD = {"Vpc": VPCS, "Subnet": SUBNETS, "IP": IPS, "IPPool": IP_POOLS, "Vip": VIPS}
 
@@ -69,7 +72,7 @@ class Replica(FakeCluster):
     def hold(self, objects: list[Json]) -> None:
         if objects != self._held:
             for one in self._held:
-                self.caches[HELD[one["kind"]].id].remove(Key(HELD[one["kind"]].id, "", one["metadata"]["name"]))
+                self.caches[HELD[one["kind"]].resource].remove(Key(HELD[one["kind"]].resource, "", one["metadata"]["name"]))
             for one in objects:
                 self.put(one)
             self._held = objects
@@ -85,7 +88,7 @@ def answers() -> Iterator[tuple[Json, Json]]:
     """The vectors about kinds that there are, as far as the chart has us asked, and our answer to each."""
     replica = Replica()
     with gzip.open(VECTORS, "rt") as lines:
-        for vector in map(json.loads, lines):
+        for vector in map(json.loads, islice(lines, 0, None, STEP)):
             request = vector["in"]["request"]
             kind, operation = request["kind"]["kind"], request["operation"]
             if kind in HELD or (kind in WORKLOADS and operation == "CREATE"):
@@ -115,5 +118,6 @@ def test_the_webhook_refuses_what_the_reference_refuses_but_for_the_deviations()
             why = reason(vector, answer)
             assert why, (vector["id"], vector["out"], answer)
             others[why] += 1
-    assert set(others) >= {*STRICTER.values(), *LENIENT.values()}, "a deviation that does not show is none"
-    assert same > 1600, others
+    assert same > 1600 // STEP, others
+    if FULL:
+        assert set(others) >= {*STRICTER.values(), *LENIENT.values()}, "a deviation that does not show is none"

@@ -11,6 +11,7 @@ from ovnloom.core.kube.kinds import NODES, PODS, SUBNETS
 from ovnloom.core.kube.resource import Key
 from ovnloom.sdk import Fields, Kind, Object, Plugin, Row, RowKey, Status, View, hookimpl, key_of, net
 from ovnloom.sdk.testing import FakeCluster, cluster_with, pod
+from tests.copies import default_cluster
 
 ROUTES = "Logical_Router_Static_Route"
 ROUTER = RowKey("Logical_Router", "ovn-cluster")
@@ -140,7 +141,7 @@ def test_a_row_of_another_plugin_counts_when_that_gives_it_up() -> None:
 def test_rows_look_the_same_after_a_restart() -> None:
     """Then they come from the database. These have a parent, optional columns and maps."""
     policy: dict[str, Any] = {"apiVersion": "networking.k8s.io/v1", "kind": "NetworkPolicy", "metadata": {"name": "p", "namespace": "shop"}}
-    key, cluster = Key("networkpolicies.networking.k8s.io", "shop", "p"), cluster_with()
+    key, cluster = Key("networkpolicies.networking.k8s.io", "shop", "p"), default_cluster()
     cluster.apply({**policy, "spec": {"podSelector": {}, "ingress": [{"ports": [{"port": 80}]}]}})
     before = applied(cluster, key, "ACL")
     assert any("80" in str(row.columns["match"]) for row in before)
@@ -154,11 +155,11 @@ def test_rows_look_the_same_after_a_restart() -> None:
     [(PODS, "default", "web", "web.default"), (NODES, "", "n1", "node-n1"), (SUBNETS, "", "join", "join-ovn-cluster")],
 )
 def test_kinds_of_core(kind: Kind[Any], namespace: str, name: str, port: str) -> None:
-    cluster = cluster_with()
+    cluster = default_cluster()
     cluster.apply(pod("web"))
     assert port in [row.key.key for row in applied(cluster, key_of(kind, cluster.get(kind, name, namespace)), "Logical_Switch_Port")]
 
 
 def test_a_misspelt_table_is_named() -> None:
     with pytest.raises(LookupError, match="no table 'PortGroup'"):
-        applied(cluster_with(), Key(NODES.resource, "", "n1"), "PortGroup")
+        applied(default_cluster(), Key(NODES.resource, "", "n1"), "PortGroup")

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import Any
 
-from hypothesis import given, settings
+from hypothesis import given
 from hypothesis import strategies as st
 
 from ovnloom.core.kube.kinds import IPS, NAMESPACES, NODES, PODS, STATEFULSETS, SUBNETS
@@ -14,6 +14,7 @@ from ovnloom.plugins.node.plugin import NodePlugin
 from ovnloom.plugins.subnet.plugin import SubnetPlugin
 from ovnloom.plugins.vpc.plugin import VpcPlugin
 from ovnloom.sdk.testing import FakeCluster, pod
+from tests.generated import examples
 
 NAMES = st.sampled_from(["a", "b"])
 SPACES = st.sampled_from(["red", "blue"])
@@ -121,7 +122,7 @@ def ends_as_a_fresh_rendering(world: FakeCluster) -> None:
     assert rows(other) == rows(world)
 
 
-@settings(max_examples=100, deadline=None)
+@examples(25, full=100)
 @given(EVENTS)
 def test_any_order_of_events_ends_as_a_fresh_rendering(events: list[Any]) -> None:
     world = FakeCluster(VpcPlugin, SubnetPlugin, NodePlugin)

@@ -13,7 +13,8 @@ from ovnloom.core.kube.kinds import IPS, PODS, SUBNETS
 from ovnloom.core.kube.resource import Key, Object
 from ovnloom.core.ovn.committer import CommitStatus, UnitResult
 from ovnloom.core.ovn.ops import Mutate, Ref, Unit
-from ovnloom.sdk.testing import FakeCluster, cluster_with, pod
+from ovnloom.sdk.testing import FakeCluster, pod
+from tests.copies import default_cluster
 from tests.core.switches import Switches, key, namespace
 
 
@@ -36,7 +37,7 @@ def break_connection(cluster: FakeCluster, *, committed: bool) -> None:
 @pytest.mark.parametrize("committed", [True, False])
 @pytest.mark.parametrize("limit", [1, 6, 500])
 def test_the_address_of_a_deleted_pod_is_free(committed: bool, limit: int, monkeypatch: pytest.MonkeyPatch) -> None:
-    cluster = cluster_with()
+    cluster = default_cluster()
     cluster.apply(pod("web"), *(pod(f"p{number}") for number in range(6)))
     # in a large cluster the row may be deleted before everything is rendered again
     monkeypatch.setattr(cluster.engine, "step", partial(cluster.engine.step, limit=limit))
@@ -51,7 +52,7 @@ def test_the_address_of_a_deleted_pod_is_free(committed: bool, limit: int, monke
 
 def test_the_address_of_a_port_that_somebody_deletes_is_free() -> None:
     """Ports whose pods were deleted while no controller ran wait for an approval, if there are many."""
-    cluster = cluster_with()
+    cluster = default_cluster()
     cluster.apply(*(pod(f"p{number}") for number in range(60)))
     for number in range(60):
         cluster.caches[PODS.resource].remove(Key(PODS.resource, "default", f"p{number}"))
@@ -68,7 +69,7 @@ def test_the_address_of_a_port_that_somebody_deletes_is_free() -> None:
 
 def test_a_deletion_that_the_full_pass_completes_blocks_nothing() -> None:
     """The rows are deleted as orphans, in the cluster's unit. The Subnet that is created again must not wait for them."""
-    cluster = cluster_with()
+    cluster = default_cluster()
     break_connection(cluster, committed=False)
     cluster.delete(SUBNETS, "ovn-default")
     assert cluster.get(SUBNETS, "ovn-default").spec.gateway == "10.16.0.1"

@@ -8,14 +8,15 @@ import pytest
 
 from ovnloom.core.kube.kinds import PODS
 from ovnloom.core.ovn.ops import Insert, Mutate, Ref, Update
-from ovnloom.sdk.testing import FakeCluster, cluster_with, pod
+from ovnloom.sdk.testing import FakeCluster, pod
+from tests.copies import default_cluster
 
 PORTS = "Logical_Switch_Port"
 
 
 def with_untagged_port(external_ids: dict[str, str]) -> FakeCluster:
     """The Pod ``web`` is deleted and its port has lost the tag. The controller has seen neither."""
-    cluster = cluster_with()
+    cluster = default_cluster()
     cluster.apply(pod("web"))
     cluster.remove(PODS, "web", "default")
     cluster.external_write(Update(PORTS, cluster.rows(PORTS)["web.default"].uuid, {"external_ids": external_ids}))
@@ -34,7 +35,7 @@ def test_it_goes_after_a_restart() -> None:
 
 
 def test_a_row_that_somebody_else_inserted_stays() -> None:
-    cluster, uuid = cluster_with(), str(uuid4())
+    cluster, uuid = default_cluster(), str(uuid4())
     switch = cluster.rows("Logical_Switch")["ovn-default"].uuid
     cluster.external_write(Insert(PORTS, uuid, {"name": "web.default"}), Mutate("Logical_Switch", switch, "ports", insert=(Ref(uuid),)))
     cluster.apply(pod("web"))
@@ -44,7 +45,7 @@ def test_a_row_that_somebody_else_inserted_stays() -> None:
 
 def with_adopted_port() -> tuple[FakeCluster, str]:
     """The port of the Pod ``web`` is one that Kube-OVN inserted. Returns its UUID, too."""
-    cluster, uuid = cluster_with(), str(uuid4())
+    cluster, uuid = default_cluster(), str(uuid4())
     switch = cluster.rows("Logical_Switch")["ovn-default"].uuid
     port = {"name": "web.default", "external_ids": {"vendor": "kube-ovn"}}
     cluster.external_write(Insert(PORTS, uuid, port), Mutate("Logical_Switch", switch, "ports", insert=(Ref(uuid),)))
@@ -80,7 +81,7 @@ def test_an_adopted_row_goes_in_the_full_pass_after_a_new_connection() -> None:
 
 
 def test_a_row_of_kube_ovn_that_was_never_adopted_stays() -> None:
-    cluster, uuid = cluster_with(), str(uuid4())
+    cluster, uuid = default_cluster(), str(uuid4())
     cluster.external_write(Insert("Address_Set", uuid, {"name": "left", "external_ids": {"vendor": "kube-ovn"}}))
     cluster.external_write(Update("Address_Set", uuid, {"external_ids": {}}))
     assert "left" in cluster.restarted().rows("Address_Set")

@@ -16,6 +16,7 @@ from prometheus_client import CollectorRegistry, generate_latest
 from ovnloom.core.engine.failures import MIN_CALLED, BreakerKey, CircuitBreakers
 from ovnloom.core.process.metrics import ControllerMetrics
 from tests.core.switches import key
+from tests.thorough import FULL
 
 
 @pytest.fixture
@@ -43,7 +44,7 @@ def test_a_scrape_says_how_things_are(impatient: None) -> None:
     workers: Any = SimpleNamespace(down={"acl": 2})
     ControllerMetrics(engine, workers, registry)
     with ThreadPoolExecutor(1) as scraper:
-        scrapes = [scraper.submit(generate_latest, registry) for _ in range(50)]
+        scrapes = [scraper.submit(generate_latest, registry) for _ in range(50 if FULL else 15)]
         number = 0
         while not all(scrape.done() for scrape in scrapes):  # plugins that are heard of while somebody reads
             number += 1

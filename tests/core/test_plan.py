@@ -15,7 +15,8 @@ from ovnloom.core.kube.resource import Key
 from ovnloom.plugins.node.plugin import NodePlugin
 from ovnloom.plugins.subnet.plugin import SubnetPlugin
 from ovnloom.plugins.vpc.plugin import VpcPlugin
-from ovnloom.sdk.testing import FakeCluster, cluster_with, pod
+from ovnloom.sdk.testing import FakeCluster, pod
+from tests.copies import default_cluster
 
 
 def world() -> FakeCluster:
@@ -112,7 +113,7 @@ def test_what_would_not_work_is_a_message() -> None:
 
 
 def test_a_kind_that_is_read_in_one_namespace_means_nothing_in_another() -> None:
-    found = apply(cluster_with(), manifests({"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": "d"}}))
+    found = apply(default_cluster(), manifests({"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": "d"}}))
     assert "no plugin reads this kind" in found.notes[0] and not found.created
 
 
@@ -140,7 +141,7 @@ def test_what_is_asked_for_is_shown() -> None:
 
 
 def test_an_object_without_any_effect_in_this_version() -> None:
-    made = cluster_with()
+    made = default_cluster()
     meta = {"name": "ovn-ic-config", "namespace": "kube-system"}
     config = {"apiVersion": "v1", "kind": "ConfigMap", "metadata": meta}
     found = apply(made, manifests(config))

@@ -16,6 +16,7 @@ from ovnloom.plugins.node.plugin import NodePlugin
 from ovnloom.plugins.subnet.plugin import SubnetPlugin
 from ovnloom.plugins.vpc.plugin import VpcPlugin
 from ovnloom.sdk.testing import FakeCluster, pod
+from tests.thorough import FULL
 
 CLUSTER = """
 apiVersion: v1
@@ -73,7 +74,7 @@ def check(world: FakeCluster) -> None:
 
 
 @pytest.mark.parametrize("works", [True, False])
-@pytest.mark.parametrize("seed", range(20))
+@pytest.mark.parametrize("seed", range(20 if FULL else 4))
 def test_no_address_is_given_twice_and_no_page_is_lost(seed: int, works: bool) -> None:
     random = Random(seed)
     world = FakeCluster(VpcPlugin, SubnetPlugin, NodePlugin)

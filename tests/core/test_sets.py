@@ -6,7 +6,7 @@ from collections.abc import Iterable
 from typing import Any
 
 import pytest
-from hypothesis import given, settings
+from hypothesis import given
 from hypothesis import strategies as st
 
 from ovnloom.core.base.errors import Invalid
@@ -22,6 +22,7 @@ from ovnloom.plugins.node.plugin import NodePlugin
 from ovnloom.plugins.subnet.plugin import SubnetPlugin
 from ovnloom.plugins.vpc.plugin import VpcPlugin
 from ovnloom.sdk.testing import FakeCluster, pod
+from tests.generated import examples
 
 SELECTORS: list[dict[str, Any]] = [
     {},
@@ -140,7 +141,7 @@ def check(world: FakeCluster) -> None:
     assert {name for name in addresses if name.startswith("as.")} == names, "a set that nobody asks for stays"
 
 
-@settings(max_examples=80, deadline=None)
+@examples(20, full=80)
 @given(EVENTS)
 def test_members_are_those_that_a_search_finds(events: list[Any]) -> None:
     world = made()

@@ -10,7 +10,7 @@ from functools import partial
 from typing import Any
 
 import structlog
-from hypothesis import HealthCheck, settings
+from hypothesis import HealthCheck
 from hypothesis import strategies as st
 from hypothesis.stateful import RuleBasedStateMachine, initialize, rule
 
@@ -26,6 +26,7 @@ from ovnloom.plugins.subnet.plugin import SubnetPlugin
 from ovnloom.plugins.vpc.plugin import VpcPlugin
 from ovnloom.sdk.testing import FakeCluster
 from tests.core.test_laws import GONE, PUTS, ends_as_a_fresh_rendering
+from tests.generated import examples
 
 HOOKS = ("validate", "address_request", "desired_state")
 
@@ -162,4 +163,4 @@ class Storm(RuleBasedStateMachine):
 
 
 TestStorm = Storm.TestCase
-TestStorm.settings = settings(max_examples=25, stateful_step_count=30, deadline=None, suppress_health_check=list(HealthCheck))
+TestStorm.settings = examples(6, full=25, stateful_step_count=30, suppress_health_check=list(HealthCheck))

@@ -18,6 +18,7 @@ from ovnloom.plugins.service.plugin import ServicePlugin
 from ovnloom.plugins.subnet.plugin import SubnetPlugin
 from ovnloom.plugins.vpc.plugin import VpcPlugin
 from ovnloom.sdk.testing import FakeCluster, cluster_with, node, pod
+from tests.copies import default_cluster
 from tests.plugins.subnet.test_attachments import network
 from tests.plugins.subnet.test_attachments import subnet as attached_subnet
 
@@ -197,7 +198,7 @@ def test_what_kube_ovns_manual_has_people_write_is_answered_until_a_plugin_serve
     class Serves(Plugin):
         name, supported_fields = "serves", (supported,)
 
-    without, having = cluster_with(), cluster_with(Serves)
+    without, having = default_cluster(), cluster_with(Serves)
     for cluster in (without, having):
         cluster.apply(manifest)
     [told] = without.failures
@@ -218,7 +219,7 @@ def test_what_kube_ovns_manual_has_people_write_is_answered_until_a_plugin_serve
     ],
 )
 def test_nobody_is_told_of_what_asks_for_nothing(manifest: Json) -> None:
-    cluster = cluster_with()
+    cluster = default_cluster()
     cluster.apply(manifest)
     assert not cluster.failures and not cluster.review(manifest).warnings
 
@@ -247,7 +248,7 @@ def test_a_plugin_that_serves_an_annotation_makes_it_known() -> None:
 
 
 def test_a_misspelt_annotation_is_told_beside_an_invalid_one() -> None:
-    cluster = cluster_with()
+    cluster = default_cluster()
     cluster.apply(pod("web", annotations={PREFIX + "ingress_rat": "5", PREFIX + "egress_rate": "fast"}))
     told = [failure.message for failure in cluster.failures]
     assert any("ingress_rat: is unknown and has no effect; did you mean" in message for message in told)
@@ -276,7 +277,7 @@ BLUE = "blue.default.ovn.kubernetes.io/"
     ],
 )
 def test_annotations_for_networks_that_the_pod_is_not_in(networks: str, annotation: str, told: str) -> None:
-    cluster = cluster_with()
+    cluster = default_cluster()
     cluster.apply(network("blue"), attached_subnet("blue", "10.91.0.0/24"))
     asking = pod("web", annotations={NETWORKS: networks, annotation: "10.91.0.9"})
     warned = cluster.review(asking).warnings

@@ -9,10 +9,11 @@ from pathlib import Path
 
 import pytest
 import yaml
-from hypothesis import HealthCheck, given, settings
+from hypothesis import HealthCheck, given
 from hypothesis import strategies as st
 
 from ovnloom.core.base import net
+from tests.generated import examples
 from tests.packaging.chart import CHART, helm
 
 ASK = """
@@ -62,7 +63,7 @@ addresses = st.builds("{}::{}".format, groups, groups) | groups | octets
 prefix = st.integers(0, 130).map("/{}".format) | st.sampled_from(["", "", "/", "/08", "/-1", "/8/8"])
 
 
-@settings(max_examples=10, deadline=None, suppress_health_check=list(HealthCheck))
+@examples(3, full=10, suppress_health_check=list(HealthCheck))
 @given(st.lists(st.builds("{}{}".format, addresses, prefix), min_size=100, max_size=100))
 def test_any_spelling(chart: Path, spelled: list[str]) -> None:
     """Apart from IPv4-mapped addresses, which nobody gives to a node."""

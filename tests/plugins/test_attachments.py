@@ -8,8 +8,9 @@ from ovnloom.core.engine.restart import PortElements
 from ovnloom.core.kube.names import NETWORKS
 from ovnloom.plugins.acl.security_group import DENY_ALL_GROUP
 from ovnloom.sdk import IPS, PODS, RowKey, key_of
-from ovnloom.sdk.testing import FakeCluster, cluster_with, pod
+from ovnloom.sdk.testing import FakeCluster, pod
 from tests.conventions import repository
+from tests.copies import built_once, default_cluster
 from tests.plugins.acl.words import network_policy, security_group
 from tests.plugins.subnet.test_attachments import network, subnet
 
@@ -18,9 +19,10 @@ ETH0, INTERFACE = "web.default", "web.default.blue.default.ovn"
 
 
 @pytest.fixture
+@built_once
 def cluster() -> FakeCluster:
     """With the networks ``blue``, and ``lan`` of macvlan."""
-    made = cluster_with()
+    made = default_cluster()
     lan = {"type": "macvlan", "ipam": {"type": "kube-ovn", "provider": "lan.default"}}
     made.apply(network("blue"), subnet("blue", "10.91.0.0/24"), network("lan", lan), subnet("lan", "172.20.0.0/24", "lan.default"))
     return made
@@ -87,7 +89,7 @@ def test_each_interface_has_its_own_rates_and_dhcp_options(cluster: FakeCluster)
 
 
 def test_the_manifests_of_the_manual_work() -> None:
-    cluster = cluster_with()
+    cluster = default_cluster()
     for manifests in repository.blocks(repository.text("docs/attachments.md"), "yaml"):
         cluster.apply(manifests)
     cluster.apply(pod("web"), pod("db", annotations={NETWORKS: "default/storage@data1,default/storage@data2,lan"}))

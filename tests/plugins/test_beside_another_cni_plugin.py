@@ -10,7 +10,8 @@ from ovnloom.core.config import ClusterConfig
 from ovnloom.plugins.natgateway.model import GATEWAYS
 from ovnloom.sdk import PODS
 from ovnloom.sdk.names import DEFAULT_NETWORK, LOGICAL_ROUTER, NETWORKS
-from ovnloom.sdk.testing import FakeCluster, cluster_with, pod
+from ovnloom.sdk.testing import FakeCluster, pod
+from tests.copies import default_cluster
 from tests.core.test_admission import asked
 from tests.plugins.natgateway.objects import POD, SYSTEM, addresses, apply, eip, elements, fip, gateway, network, problem, start
 from tests.plugins.vpc.objects import Manifest, manifest
@@ -25,7 +26,7 @@ DEFINITION = {
 
 
 def tenant(*, non_primary: bool = True) -> FakeCluster:
-    plugins = (type(plugin) for plugin in cluster_with().plugins.plugins)
+    plugins = (type(plugin) for plugin in default_cluster().plugins.plugins)
     cluster = network(FakeCluster(*plugins, cluster=ClusterConfig(non_primary_cni=non_primary)))
     cluster.apply(manifest("Subnet", "tenant", vpc="blue", cidrBlock="10.0.3.0/24", provider=PROVIDER))
     return cluster
@@ -73,7 +74,7 @@ def test_a_rule_balances_to_further_interfaces_and_services_are_left_alone() -> 
 
 
 def test_kubectl_says_why_a_plugin_is_off() -> None:
-    plugins = (type(plugin) for plugin in cluster_with().plugins.plugins if plugin.name != "egressgateway")
+    plugins = (type(plugin) for plugin in default_cluster().plugins.plugins if plugin.name != "egressgateway")
     cluster = FakeCluster(*plugins, cluster=ClusterConfig(non_primary_cni=True))
     [warning] = asked(cluster, "kubeovn.io", "VpcEgressGateway", {"metadata": {"name": "out"}})["warnings"]
     assert "NON_PRIMARY_CNI" in warning

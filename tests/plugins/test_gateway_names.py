@@ -8,7 +8,8 @@ import pytest
 
 from ovnloom.cli import definitions
 from ovnloom.sdk.names import ANNOTATION, EXTERNAL_SUBNET, LOAD_BALANCER_CLASS, LOAD_BALANCER_IPS
-from ovnloom.sdk.testing import FakeCluster, cluster_with
+from ovnloom.sdk.testing import FakeCluster
+from tests.copies import default_cluster
 from tests.core.test_admission import asked
 from tests.plugins.egressgateway import objects as egress
 from tests.plugins.natgateway import objects as nat
@@ -57,7 +58,7 @@ def test_a_mistyped_name_is_quoted() -> None:
 
 @pytest.mark.parametrize("name", PLUGINS)
 def test_an_object_of_a_plugin_that_is_not_enabled(name: str) -> None:
-    everything = cluster_with()
+    everything = default_cluster()
     plugins = {plugin.name: type(plugin) for plugin in everything.plugins.plugins}
     kinds = definitions.defined_by(plugins.pop(name))
     cluster = FakeCluster(*plugins.values())

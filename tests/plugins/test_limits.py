@@ -33,8 +33,10 @@ from ovnloom.plugins.service.plugin import ServicePlugin
 from ovnloom.plugins.subnet.plugin import SubnetPlugin
 from ovnloom.plugins.vpc.plugin import VpcPlugin
 from ovnloom.sdk.testing import FakeCluster, pod
+from tests.copies import built_once
 from tests.plugins.acl.words import acls, admin_policy, network_policy, node, security_group, subnet
 from tests.plugins.limits import all_limits
+from tests.thorough import on_demand
 
 PREFIX = "ovn.kubernetes.io/"
 MEMORY = 512 << 20  # bytes of address space for the controller's caches, and whatever somebody writes
@@ -153,6 +155,7 @@ BEYOND = {
 }
 
 
+@built_once
 def crowded() -> FakeCluster:
     world = FakeCluster(VpcPlugin, SubnetPlugin, NodePlugin, ServicePlugin, AclPlugin)
     world.settle()
@@ -183,17 +186,17 @@ class Work:
         self.calls = 0
 
     def __enter__(self) -> Work:
-        sys.setprofile(self._count)
+        sys.settrace(self._count)
         return self
 
     def __exit__(self, *error: object) -> None:
-        sys.setprofile(None)
+        sys.settrace(None)
 
     def _count(self, frame: FrameType, event: str, _: object) -> None:
-        if event == "call" and not frame.f_code.co_filename.endswith(("ovn/memory.py", "ovn/replica.py", "ovn/columns.py")):
+        if not frame.f_code.co_filename.endswith(("ovn/memory.py", "ovn/replica.py", "ovn/columns.py")):
             self.calls += 1
             if self.calls > CALLS:
-                sys.setprofile(None)
+                sys.settrace(None)
                 pytest.fail(f"more than {CALLS} calls for one object")
 
 
@@ -254,8 +257,8 @@ def test_a_warning_is_no_fault_of_what_stands() -> None:
 
 def test_many_large_objects_take_turns_with_the_rest(monkeypatch: pytest.MonkeyPatch) -> None:
     """Between two steps the controller answers whoever asks it, and knows that it does not hang."""
-    monkeypatch.setattr(render, "MAX_CHANGES_PER_STEP", 500)
     world = crowded()
+    monkeypatch.setattr(render, "MAX_CHANGES_PER_STEP", 500)
     for number in range(20):
         world.put(network_policy(f"p{number}", ingress=[{"from": [one]} for one in blocks(100)]))
     steps = []
@@ -310,6 +313,7 @@ def _limited() -> Iterator[str]:
         yield name
 
 
+@on_demand
 def test_none_of_them_takes_much_memory() -> None:
     run = subprocess.run(
         [sys.executable, "-c", "from tests.plugins.test_limits import limited; limited()"],

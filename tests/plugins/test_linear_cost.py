@@ -40,6 +40,7 @@ from tests.plugins.nat.test_rules import NAT
 from tests.plugins.nat.words import EXTERNAL, eip
 from tests.plugins.underlay.objects import network, vlan
 from tests.plugins.vpc.objects import gateway
+from tests.thorough import on_demand
 
 SIZE = 10  # entries; each object is tried with as many, twice and three times as many
 SORTING = 100  # calls: what costs a little more than linear. One call for each pair of entries would be 200
@@ -269,6 +270,8 @@ OTHERS: dict[str, Maker] = {
     ],
 }
 OBJECTS = {**LIMITED, **OTHERS}
+SLOW = ("RouterLBRule ", "Service spec.loadBalancerSourceRanges ")  # each of these needs a network outside
+NAMES = [pytest.param(name, marks=on_demand) if name.startswith(SLOW) else name for name in OBJECTS]
 
 
 class Text(str):
@@ -370,7 +373,7 @@ def costs(cluster: FakeCluster, make: Maker, size: int) -> list[int]:
     return found
 
 
-@pytest.mark.parametrize("name", OBJECTS)
+@pytest.mark.parametrize("name", NAMES)
 def test_the_last_entries_cost_as_much_as_the_first(cluster: FakeCluster, name: str, monkeypatch: pytest.MonkeyPatch) -> None:
     count_comparisons(monkeypatch)
     fill_memories(cluster, OBJECTS[name])

@@ -6,12 +6,13 @@ import pytest
 from msgspec.structs import replace
 
 from ovnloom.core.kube.kinds import IPS, PODS, SUBNETS
-from ovnloom.sdk.testing import cluster_with, pod
+from ovnloom.sdk.testing import pod
+from tests.copies import default_cluster
 
 
 @pytest.mark.parametrize("finalizer", ["kube-ovn-controller", "kubeovn.io/kube-ovn-controller"])
 def test_objects_of_kube_ovn_can_be_deleted(finalizer: str) -> None:
-    before = cluster_with()
+    before = default_cluster()
     spec = {"cidrBlock": "10.20.0.0/24"}
     before.apply(pod("web"), {"apiVersion": "kubeovn.io/v1", "kind": "Subnet", "metadata": {"name": "blue"}, "spec": spec})
     for kind, name in (IPS, "web.default"), (SUBNETS, "blue"):

@@ -6,7 +6,8 @@ from typing import Any
 
 import pytest
 
-from ovnloom.sdk.testing import FakeCluster, cluster_with, pod
+from ovnloom.sdk.testing import FakeCluster, pod
+from tests.copies import default_cluster
 
 OPTIONS = {"ovn.kubernetes.io/logical_switch": "machines", "ovn.kubernetes.io/dhcp-v4-options": "domain_name=lab.example"}
 
@@ -18,7 +19,7 @@ def subnet(name: str, block: str, **spec: Any) -> dict[str, Any]:
 @pytest.fixture(params=["told", "after a restart"])
 def cluster(request: pytest.FixtureRequest) -> FakeCluster:
     """The blocks of ``machines`` and ``join`` were edited, and refused."""
-    cluster = cluster_with()
+    cluster = default_cluster()
     cluster.apply(subnet("machines", "10.20.0.0/24", enableDHCP=True), pod("old", annotations=OPTIONS))
     cluster.put(subnet("machines", "10.21.0.0/33"))
     cluster.put(subnet("join", "100.70.0.0/33"))

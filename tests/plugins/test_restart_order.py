@@ -10,11 +10,13 @@ from ovnloom.core.kube.resource import Key
 from ovnloom.plugins.acl.model import NETWORK_POLICIES
 from ovnloom.sdk.testing import FakeCluster, pod
 from tests.conventions.worlds import built_in
+from tests.copies import built_once
 from tests.plugins.acl.words import network_policy, node
 
 SERVED = 5
 
 
+@built_once
 def restarted() -> FakeCluster:
     """A process that knows of a new pod, and of others that were served."""
     before = FakeCluster(*built_in())

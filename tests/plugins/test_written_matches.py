@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from ovnloom.sdk.testing import cluster_with
+from tests.copies import default_cluster
 from tests.plugins.vpc.objects import manifest
 
 
@@ -16,7 +16,7 @@ def test_kubectl_and_an_event_warn(kind: str, match: str, words: str) -> None:
         "Subnet": manifest("Subnet", "web", cidrBlock="10.20.0.0/24", acls=[{**rule, "direction": "to-lport"}]),
         "Vpc": manifest("Vpc", "lime", policyRoutes=[rule]),
     }[kind]
-    cluster = cluster_with()
+    cluster = default_cluster()
     assert words in str(cluster.review(written).warnings) and not cluster.refused(written)
     cluster.apply(written)
     assert any(words in failure.message for failure in cluster.failures)

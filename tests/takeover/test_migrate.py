@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from copy import deepcopy
+from functools import cache
 from uuid import uuid4
 
 from ovnloom.cli.migrate import check
@@ -11,7 +12,7 @@ from ovnloom.cli.migrate.northbound import PORTS, ROUTES, for_kube_ovn, rows, ve
 from ovnloom.core.ovn.ops import Insert, Mutate, Ref
 from ovnloom.sdk.testing import Database
 from tests.takeover.recording import Json, cluster_of, northbound, objects
-from tests.takeover.test_rows import contents, named, taken_over
+from tests.takeover.test_rows import as_recorded, contents, named, taken_over
 
 DNAT_RULES = {obj["metadata"]["name"] for obj in objects() if obj["kind"] == "OvnDnatRule"}
 
@@ -22,6 +23,11 @@ def report_on(manifests: list[Json], database: Database | None = None) -> check.
     return report
 
 
+@cache
+def usual_report() -> check.Report:
+    return report_on(objects())
+
+
 def addresses(database: Database) -> dict[str, object]:
     pods = (row for row in database.replica.table(PORTS).values() if "pod" in row["external_ids"])
     routers = database.replica.table("Logical_Router_Port").values()
@@ -29,7 +35,7 @@ def addresses(database: Database) -> dict[str, object]:
 
 
 def test_the_check_finds_nothing_to_fix() -> None:
-    report = report_on(objects())
+    report = usual_report()
     assert not report.blockers and report.rows["left"] == 0 and min(report.rows["adopted"], report.rows["replaced"]) > 100
     assert report.kept["Pod"] == sum(obj["kind"] == "Pod" for obj in objects())
     assert check.as_json(report)["ready"] and [*check.as_text(report)][-1].startswith("The cluster can be taken over")
@@ -48,7 +54,7 @@ def test_gateway_nodes_get_back_the_label_that_a_restart_of_kube_ovn_has_cleared
     gateways = [obj["metadata"] for obj in manifests if obj["kind"] == "Node" and obj["metadata"]["labels"].get(GATEWAY_LABEL) == "true"]
     for node in gateways:
         node["labels"][GATEWAY_LABEL] = "false"
-    report, usual = report_on(manifests), report_on(objects())
+    report, usual = report_on(manifests), usual_report()
     assert {finding.subject for finding in {*report.differences} - {*usual.differences}} == {f"Node {node['name']}" for node in gateways}
     assert gateways and report.rows == usual.rows
 
@@ -66,7 +72,7 @@ def test_rows_without_a_vendor_are_recognized_and_those_of_others_are_not() -> N
     after = taken_over(database=database).database.replica
     assert after.get("ACL", theirs.uuid)
     assert [row for row in contents(after) if row[1].get("match") != "udp.dst == 9" and "Logical_Switch/" not in row[0]] == [
-        row for row in contents(taken_over().database.replica) if "Logical_Switch/" not in row[0]
+        row for row in contents(as_recorded().database.replica) if "Logical_Switch/" not in row[0]
     ]
 
 
@@ -75,11 +81,11 @@ def test_static_routes_without_a_vendor_do_not_block_the_takeover() -> None:
     database = northbound()
     routes = [row for row in database.replica.table(ROUTES).values() if dict(row["external_ids"]) == {"vendor": "kube-ovn"}]
     database.commit([Mutate(ROUTES, row.uuid, "external_ids", delete=("vendor",)) for row in routes])
-    assert routes and report_on(objects(), database) == report_on(objects())
+    assert routes and report_on(objects(), database) == usual_report()
 
 
 def test_a_rollback_leaves_nothing_of_ours_and_can_be_taken_over_again() -> None:
-    database = taken_over().database
+    database = as_recorded().database
     ours, before = deepcopy((contents(database.replica), addresses(database)))
     database.commit(list(for_kube_ovn(database.replica, DNAT_RULES)))
     left = list(rows(database.replica))

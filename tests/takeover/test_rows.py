@@ -13,6 +13,7 @@ from ovnloom.core.ovn.ops import Insert, Mutate, Ref
 from ovnloom.core.ovn.replica import Replica
 from ovnloom.sdk import IPS, PODS, SUBNETS
 from ovnloom.sdk.testing import Database, FakeCluster
+from tests.copies import built_once
 from tests.takeover.recording import Json, cluster_of, northbound, objects
 
 PORTS = "Logical_Switch_Port"
@@ -24,9 +25,14 @@ def taken_over(manifests: list[Json] | None = None, database: Database | None = 
     return cluster
 
 
+@built_once
+def as_recorded() -> FakeCluster:
+    return taken_over()
+
+
 @pytest.fixture(scope="module")
 def cluster() -> FakeCluster:
-    return taken_over()
+    return as_recorded()
 
 
 def inherited(cluster: FakeCluster) -> set[str]:
@@ -86,7 +92,7 @@ def test_what_kube_ovn_wrote_on_objects_causes_no_warnings(cluster: FakeCluster)
 
 
 def test_everything_can_be_deleted() -> None:
-    cluster = taken_over()
+    cluster = as_recorded()
     assert not [ip.metadata.name for ip in cluster.caches[IPS.resource].all() if ip.metadata.finalizers]
     for cache in reversed(cluster.caches.values()):
         if (cache.kind.crd and cache.kind.resource != IPS.resource) or cache.kind.kind in ("Pod", "StatefulSet", "ConfigMap"):

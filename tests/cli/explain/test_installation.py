@@ -13,8 +13,8 @@ from ovnloom.core.kube.cluster import CLUSTER_KEY
 from ovnloom.core.kube.leader import Lease, LeaseSpec
 from ovnloom.core.kube.resource import Key
 from ovnloom.sdk.simulation.dry_run import messages_by_object
-from ovnloom.sdk.testing import cluster_with
 from tests.cli.explain.test_pod import CLUSTER, NOW, RUNS, conditions, container, seen
+from tests.copies import default_cluster
 from tests.plugins.vpc.objects import manifest, physical
 
 LEADS = {"ovn-nb-leader": "true", "ovn-sb-leader": "true", "ovn-northd-leader": "true"}
@@ -124,7 +124,7 @@ def test_objects_with_faults_are_named() -> None:
 
 
 def test_objects_that_are_not_ready_are_listed_once() -> None:
-    cluster = cluster_with()
+    cluster = default_cluster()
     assert not with_unready_objects({}, cluster.caches.values())
     cluster.apply(*physical(), manifest("Vpc", "lime", enableExternal=True), manifest("Subnet", "broken", cidrBlock="nowhere"))
     cluster.apply(manifest("OvnEip", "web"), manifest("OvnFip", "web", ovnEip="web", ipName="web.shop"))

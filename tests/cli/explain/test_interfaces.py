@@ -18,8 +18,9 @@ from ovnloom.core.kube.kinds import PODS
 from ovnloom.core.kube.names import NETWORKS
 from ovnloom.core.kube.resource import Key
 from ovnloom.sdk.internal.ovn.southbound import Binding
-from ovnloom.sdk.testing import FakeCluster, cluster_with, pod
+from ovnloom.sdk.testing import FakeCluster, pod
 from tests.cli.explain.test_pod import CLUSTER, RUNS, SB
+from tests.copies import built_once, default_cluster
 from tests.plugins.acl.words import network_policy, security_group
 from tests.plugins.subnet.test_attachments import network, subnet
 
@@ -29,9 +30,10 @@ ETH0, INTERFACE = "web.default", "web.default.blue.default.ovn"
 
 
 @pytest.fixture
+@built_once
 def cluster() -> FakeCluster:
     """With the networks ``blue``, which has one address, and ``lan`` of macvlan."""
-    made = cluster_with()
+    made = default_cluster()
     lan = {"type": "macvlan", "ipam": {"type": "kube-ovn", "provider": "lan.default"}}
     made.apply(network("blue"), subnet("blue", "10.91.0.0/30"), network("lan", lan), subnet("lan", "172.20.0.0/24", "lan.default"))
     return made

@@ -6,7 +6,6 @@ import ipaddress
 from random import Random
 
 import pytest
-from hypothesis import settings
 from hypothesis import strategies as st
 from hypothesis.stateful import RuleBasedStateMachine, invariant, rule
 from msgspec.structs import replace
@@ -15,6 +14,7 @@ from ovnloom.core.base.errors import Invalid
 from ovnloom.core.desired.values import AddressLease, AddressRequest, SubnetAddresses
 from ovnloom.core.ipam.allocator import Ipam
 from ovnloom.core.kube.resource import Key
+from tests.generated import examples
 
 BLUE = SubnetAddresses("blue", "10.0.0.0/29", "10.0.0.1")
 DUAL = SubnetAddresses("dual", "10.1.0.0/28,fd00::/124", "10.1.0.1,fd00::1")
@@ -291,4 +291,4 @@ def _excluded(pool: SubnetAddresses) -> list[ipaddress.IPv4Address | ipaddress.I
 
 
 TestAnyOrder = AnyOrder.TestCase
-TestAnyOrder.settings = settings(max_examples=100, stateful_step_count=40, deadline=None)
+TestAnyOrder.settings = examples(25, full=100, stateful_step_count=40)

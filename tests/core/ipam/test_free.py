@@ -2,12 +2,12 @@
 
 from __future__ import annotations
 
-from hypothesis import settings
 from hypothesis import strategies as st
 from hypothesis.stateful import RuleBasedStateMachine, initialize, invariant, precondition, rule
 
 from ovnloom.core.ipam.free import FreeList
 from ovnloom.core.ipam.ranges import Ranges, of_numbers
+from tests.generated import examples
 
 NUMBERS = st.integers(0, 14)
 SETS = st.sets(NUMBERS)
@@ -67,7 +67,7 @@ class Generations(RuleBasedStateMachine):
 
 
 TestGenerations = Generations.TestCase
-TestGenerations.settings = settings(max_examples=150, stateful_step_count=40, deadline=None)
+TestGenerations.settings = examples(30, full=150, stateful_step_count=40)
 
 
 def test_taking_and_giving_one_address_for_ever_takes_no_memory() -> None:

@@ -7,7 +7,7 @@ from random import Random
 from typing import Any
 
 import pytest
-from hypothesis import given, seed, settings
+from hypothesis import given, seed
 from hypothesis import strategies as st
 
 from ovnloom.core.base import net
@@ -25,6 +25,7 @@ from ovnloom.plugins.node.plugin import NodePlugin
 from ovnloom.plugins.subnet.plugin import SubnetPlugin
 from ovnloom.plugins.vpc.plugin import VpcPlugin
 from ovnloom.sdk.testing import FakeCluster, node, pod
+from tests.generated import examples
 
 BLUE = SubnetAddresses("blue", "10.0.0.0/28,fd00::/124", "10.0.0.1,fd00::1")
 
@@ -174,7 +175,7 @@ STEP = st.tuples(st.sampled_from(("pool", "gone", "ask", "free")), st.sampled_fr
 
 
 @seed(1)
-@settings(max_examples=60, deadline=None)
+@examples(30, full=60)
 @given(
     st.lists(st.tuples(st.sampled_from(("pool", "gone", "ask", "free")), st.sampled_from("abc"), st.integers(0, 12), ENTRIES), max_size=40)
 )

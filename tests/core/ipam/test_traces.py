@@ -37,7 +37,7 @@ DEVIATIONS = {
 }
 # Steps where a difference shows that the recording does not mark.
 UNMARKED = {"ipam-v00319": (18, "mapped_ipv4"), "ipam-v00517": (6, "low_ipv6_as_ipv4"), "ipam-v00547": (63, "pool_fault_order")}
-TRACES: list[dict[str, Any]] = list(traces())
+PARTS = 10
 STEPS_BEFORE_DEVIATIONS = 19_957
 
 
@@ -47,20 +47,21 @@ def first_deviation(trace: dict[str, Any]) -> int:
     return min([*marked, *unmarked, len(trace["out"])])
 
 
-@pytest.mark.parametrize("trace", TRACES, ids=[trace["id"] for trace in TRACES])
-def test_trace(trace: dict[str, Any]) -> None:
-    player = Player()
-    for index in range(first_deviation(trace)):
-        step = trace["in"]["steps"][index]
-        assert player.play(step) == trace["out"][index], f"step {index}: {step}"
+@pytest.mark.parametrize("part", range(PARTS))
+def test_traces(part: int) -> None:
+    for trace in traces()[part::PARTS]:
+        player = Player()
+        for index in range(first_deviation(trace)):
+            step = trace["in"]["steps"][index]
+            assert player.play(step) == trace["out"][index], f"{trace['id']}, step {index}: {step}"
 
 
 def test_most_steps_are_played() -> None:
-    assert sum(map(first_deviation, TRACES)) == STEPS_BEFORE_DEVIATIONS
+    assert sum(map(first_deviation, traces())) == STEPS_BEFORE_DEVIATIONS
 
 
 def test_each_deviation_is_one_that_the_traces_know() -> None:
-    names = {name for trace in TRACES for _, name in trace.get("quirks", ())}
+    names = {name for trace in traces() for _, name in trace.get("quirks", ())}
     assert names | {name for _, name in UNMARKED.values()} == set(DEVIATIONS)
 
 
@@ -71,7 +72,7 @@ def test_the_page_lists_each_deviation_with_its_reason() -> None:
 
 
 def test_unmarked_differences_are_real() -> None:
-    for trace in TRACES:
+    for trace in traces():
         if trace["id"] in UNMARKED:
             stop = UNMARKED[trace["id"]][0]
             player = Player()

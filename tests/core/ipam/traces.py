@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import gzip
 import json
-from collections.abc import Iterator
+from functools import cache
 from pathlib import Path
 from random import Random
 from typing import Any
@@ -34,10 +34,10 @@ KINDS = {
 FAMILIES = {"": (), "ipv4": (4,), "IPv4": (4,), "ipv6": (6,), "IPv6": (6,)}
 
 
-def traces() -> Iterator[dict[str, Any]]:
+@cache
+def traces() -> list[dict[str, Any]]:
     with gzip.open(VECTORS / "ipam.jsonl.gz", "rt") as lines:
-        for line in lines:
-            yield json.loads(line)
+        return [json.loads(line) for line in lines]
 
 
 def pod_key(pod: str) -> Key:

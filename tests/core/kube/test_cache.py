@@ -8,12 +8,13 @@ from weakref import WeakSet
 
 import msgspec
 import pytest
-from hypothesis import given, settings
+from hypothesis import given
 from hypothesis import strategies as st
 
 from ovnloom.core.kube.cache import Cache, differs
 from ovnloom.core.kube.kinds import Node, NodeAddress, NodeStatus, Pod, PodSpec, Subnet, SubnetSpec
 from ovnloom.core.kube.resource import Key, Kind, Metadata, Object
+from tests.generated import examples
 
 
 class ThingSpec(msgspec.Struct):
@@ -279,7 +280,7 @@ _steps = st.one_of(
 )
 
 
-@settings(max_examples=300, deadline=None)
+@examples(60, full=300)
 @given(st.lists(_steps, max_size=60))
 def test_whatever_overtakes_what_the_cache_ends_like_the_server(steps: list[Any]) -> None:
     link = Link()

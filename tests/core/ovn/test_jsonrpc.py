@@ -6,11 +6,12 @@ import json
 from typing import Any
 
 import pytest
-from hypothesis import given, settings
+from hypothesis import given
 from hypothesis import strategies as st
 
 from ovnloom.core.ovn import jsonrpc
 from ovnloom.core.ovn.jsonrpc import BadMessage, Frames
+from tests.generated import examples
 
 TEXT = st.text(alphabet=st.one_of(st.sampled_from('{}[]"\\,:é網🕸 \n\u2028'), st.characters(exclude_categories=["Cs"])), max_size=20)
 VALUES: Any = st.recursive(
@@ -30,7 +31,7 @@ def _fed(data: bytes, cuts: list[int]) -> list[Any]:
     return found
 
 
-@settings(deadline=None)
+@examples(30, full=100)
 @given(MESSAGES, st.data(), st.booleans())
 def test_any_cut(messages: list[Any], data: st.DataObject, escaped: bool) -> None:
     stream = "".join(json.dumps(message, ensure_ascii=escaped) for message in messages).encode()
@@ -38,7 +39,7 @@ def test_any_cut(messages: list[Any], data: st.DataObject, escaped: bool) -> Non
     assert _fed(stream, cuts) == messages
 
 
-@settings(deadline=None)
+@examples(30, full=100)
 @given(MESSAGES)
 def test_byte_by_byte(messages: list[Any]) -> None:
     stream = "".join(json.dumps(message, ensure_ascii=False) for message in messages).encode()

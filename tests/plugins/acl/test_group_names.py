@@ -7,7 +7,7 @@ from itertools import permutations
 from typing import Any
 
 import pytest
-from hypothesis import given, settings
+from hypothesis import given
 from hypothesis import strategies as st
 
 from ovnloom.core.desired.values import Contribution, Row
@@ -22,6 +22,7 @@ from ovnloom.plugins.acl.admin import AdminNetworkPolicy
 from ovnloom.plugins.acl.admin_rows import group_name as admin_group
 from ovnloom.plugins.acl.model import NETWORK_POLICIES, NetworkPolicy
 from ovnloom.sdk.testing import FakeCluster, pod
+from tests.generated import examples
 from tests.plugins.acl.conftest import AclPlugin, NodePlugin, SubnetPlugin, VpcPlugin
 from tests.plugins.acl.words import namespace, network_policy, node, ports, subnet, watched
 
@@ -65,7 +66,7 @@ NAMES = st.from_regex(r"(node|pg|ovn|sg|anp1|x|y)([-.](node|sg|x|y|[0-9a-f]{8}))
 SPACES = st.from_regex(r"(sg|x|y|[0-9a-f]{8}|[0-9a-f]{20})(-(x|y|[0-9a-f]{8})){0,2}", fullmatch=True)
 
 
-@settings(max_examples=300)
+@examples(60, full=300)
 @given(NAMES, SPACES, NAMES)
 def test_names_of_two_kinds_never_meet(name: str, space: str, other: str) -> None:
     policy = NetworkPolicy(metadata=Metadata(name=name, namespace=space))

@@ -5,7 +5,8 @@ from __future__ import annotations
 from ovnloom.plugins.acl.plugin import AclPlugin
 from ovnloom.plugins.acl.settings import AclConfig
 from ovnloom.sdk import ClusterConfig
-from ovnloom.sdk.testing import cluster_with, pod
+from ovnloom.sdk.testing import pod
+from tests.copies import default_cluster
 
 OBJECTS = """
 apiVersion: networking.k8s.io/v1
@@ -21,7 +22,7 @@ spec: {cidrBlock: 10.21.0.0/24, private: true}
 
 
 def test_network_policies_lose_their_rows_and_other_rules_stay() -> None:
-    cluster = cluster_with()
+    cluster = default_cluster()
     cluster.apply(pod("web"), OBJECTS)
     assert any("@deny.default" in row["match"] for row in cluster.rows("ACL").values())
     without = AclPlugin(AclConfig(network_policies=False), ClusterConfig())

@@ -9,7 +9,8 @@ from typing import Any
 import pytest
 
 from ovnloom.core.base.net import link_local
-from ovnloom.sdk.testing import FakeCluster, cluster_with, pod
+from ovnloom.sdk.testing import FakeCluster, pod
+from tests.copies import default_cluster
 from tests.plugins.acl.test_vectors import Judge, empty
 from tests.plugins.acl.words import admin_policy, cluster_policy, namespace, network_policy, node, packet, security_group, subnet
 
@@ -132,7 +133,7 @@ def test_a_named_port_at_a_shared_address() -> None:
 
 def test_a_vip_that_pods_of_a_group_share() -> None:
     """Another plugin puts it into the port security, maybe only after the pod was put into its groups."""
-    world = cluster_with()
+    world = default_cluster()
     world.apply(node("n1"), namespace("evil"), security_group("evil", egressRules=[ANYBODY_IPV4]))
     vip = {"apiVersion": "kubeovn.io/v1", "kind": "Vip", "metadata": {"name": "v"}, "spec": {"subnet": "ovn-default", "v4ip": "10.16.9.5"}}
     vip["spec"]["namespace"] = "evil"  # type: ignore[index]

@@ -8,7 +8,8 @@ import pytest
 
 from ovnloom.core.kube.kinds import PODS, SUBNETS
 from ovnloom.plugins.acl.security_group import GROUPS_ANNOTATION
-from ovnloom.sdk.testing import FakeCluster, cluster_with, pod
+from ovnloom.sdk.testing import FakeCluster, pod
+from tests.copies import default_cluster
 from tests.plugins.acl.test_vectors import Judge
 from tests.plugins.acl.words import admin_policy, namespace, network_policy, packet, security_group, subnet
 
@@ -62,7 +63,7 @@ def reaches(world: FakeCluster, source: str) -> bool:
 
 
 def made(rules: list[dict[str, Any]]) -> FakeCluster:
-    world = cluster_with()
+    world = default_cluster()
     world.apply(*(namespace(name, team=name) for name in ("east", "west", "near")), vpc("red", "blue", 1), vpc("blue", "red", 2), *rules)
     world.apply(subnet("east-net", cidrBlock="10.61.0.0/24", vpc="red", namespaces=["east"]))
     world.apply(subnet("west-net", cidrBlock="10.62.0.0/24", vpc="blue", namespaces=["west", "near"]))
@@ -91,7 +92,7 @@ def test_a_third_vpc_with_the_same_addresses_changes_nothing(rule: str, like: st
 
 def test_a_peer_of_the_default_vpc() -> None:
     """Its pods are known to the policies of the default Vpc's pods, too."""
-    world = cluster_with()
+    world = default_cluster()
     world.apply(*(namespace(name, team=name) for name in ("east", "west")), *third("east"))
     world.apply(vpc("red", "ovn-cluster", 1), vpc("ovn-cluster", "red", 2))
     world.apply(subnet("east-net", cidrBlock="10.61.0.0/24", vpc="red", namespaces=["east"]))

@@ -1,6 +1,6 @@
 """Packets that were judged by others: the rows we write, evaluated, give the recorded verdict for each.
 
-There are 106,000. A quarter of them is asked for, unless ``OVNLOOM_TESTS=full``.
+There are 106,000. A sample of each recording is asked for, unless ``OVNLOOM_TESTS=full``.
 """
 
 from __future__ import annotations
@@ -21,15 +21,18 @@ from ovnloom.plugins.subnet.plugin import SubnetPlugin
 from ovnloom.plugins.subnet.settings import SubnetConfig
 from ovnloom.plugins.vpc.plugin import VpcPlugin
 from ovnloom.sdk.testing import FakeCluster, pod
+from tests.copies import built_once
 from tests.plugins.acl import words
 from tests.thorough import FULL
 
 VECTORS = Path(__file__).parents[2] / "vectors"
 PARTS = {"netpol": 14, "adminpol": 6, "cnp": 6}
-CHOSEN = [(name, part) for name, parts in PARTS.items() for part in range(parts if FULL else parts // 4 + 1)]
+CHOSEN = [(name, part) for name, parts in PARTS.items() for part in range(parts if FULL else 1)]
+STEP = 1 if FULL else 3  # from one line of a part that is asked for to the next
 PER_LINE = {"netpol": 100, "adminpol": 60, "cnp": 60}
 
 
+@built_once
 def empty() -> FakeCluster:
     subnet = SubnetPlugin(SubnetConfig(cidr="10.16.0.0/16,fd00:10:16::/48"), ClusterConfig())
     return FakeCluster(VpcPlugin, subnet, NodePlugin, AclPlugin)
@@ -82,7 +85,7 @@ def packet(case: dict[str, Any], source: int | str, target: int | str, protocol:
 
 @pytest.mark.parametrize(("vectors", "part"), CHOSEN)
 def test_every_packet_gets_the_recorded_verdict(vectors: str, part: int) -> None:
-    lines = gzip.open(VECTORS / f"{vectors}.jsonl.gz", "rt").read().splitlines()[part :: PARTS[vectors]]  # noqa: SIM115
+    lines = gzip.open(VECTORS / f"{vectors}.jsonl.gz", "rt").read().splitlines()[part :: PARTS[vectors] * STEP]  # noqa: SIM115
     wrong, judged = [], 0
     for line in lines:
         vector = json.loads(line)

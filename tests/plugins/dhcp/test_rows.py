@@ -9,7 +9,8 @@ import pytest
 
 from ovnloom.sdk import NODES, PODS, SUBNETS
 from ovnloom.sdk.names import ANNOTATION, POD_MTU, TUNNEL_ADDRESSES
-from ovnloom.sdk.testing import FakeCluster, cluster_with, node, pod
+from ovnloom.sdk.testing import FakeCluster, node, pod
+from tests.copies import default_cluster
 
 
 def subnet(name: str = "blue", **spec: Any) -> dict[str, Any]:
@@ -29,7 +30,7 @@ def told(cluster: FakeCluster, port: str) -> tuple[dict[str, str], dict[str, str
 
 
 def test_pods_of_a_subnet_are_answered() -> None:
-    cluster = cluster_with()
+    cluster = default_cluster()
     cluster.apply(subnet(dhcpV4Options="dns_server=10.96.0.10;10.96.0.11,lease_time=60", mtu=1300), pod("web", "team"), pod("other"))
     rows = cluster.rows("DHCP_Options")
     assert set(rows) == {"blue||10.20.0.0/24", "blue||fd00:20::/64"}
@@ -50,7 +51,7 @@ def test_pods_of_a_subnet_are_answered() -> None:
 
 
 def test_tunnels_over_ipv6_leave_less() -> None:
-    cluster = cluster_with()
+    cluster = default_cluster()
     cluster.apply(subnet(), pod("web", "team"), asking(v4="lease_time=60"))
     assert {told(cluster, port)[0]["mtu"] for port in ("web.team", "own.team")} == {"1400"}
     cluster.apply(node("n1", annotations={TUNNEL_ADDRESSES: "fd00::1"}))
@@ -58,7 +59,7 @@ def test_tunnels_over_ipv6_leave_less() -> None:
 
 
 def test_a_lease_has_the_mtu_of_the_network_interfaces() -> None:
-    cluster = cluster_with()
+    cluster = default_cluster()
     cluster.apply(subnet(), pod("web", "team"), asking(v4="lease_time=60"), node("n1", annotations={POD_MTU: "8900"}))
     assert {told(cluster, port)[0]["mtu"] for port in ("web.team", "own.team")} == {"8900"}
     cluster.apply(node("n2", annotations={POD_MTU: "1400"}), node("n3", annotations={POD_MTU: "7"}))
@@ -70,7 +71,7 @@ def test_a_lease_has_the_mtu_of_the_network_interfaces() -> None:
 
 
 def test_it_is_switched_on_and_off_while_pods_run() -> None:
-    cluster = cluster_with()
+    cluster = default_cluster()
     cluster.apply(subnet(enableDHCP=False), pod("web", "team"))
     assert told(cluster, "web.team") == ({}, {}) and not cluster.rows("DHCP_Options")
     cluster.apply(subnet())
@@ -80,7 +81,7 @@ def test_it_is_switched_on_and_off_while_pods_run() -> None:
 
 
 def test_a_pod_has_options_of_its_own_in_any_subnet() -> None:
-    cluster = cluster_with()
+    cluster = default_cluster()
     cluster.apply(subnet(enableDHCP=False), asking(v4="lease_time=60"), pod("web", "team"))
     assert [dict(row["external_ids"])["port"] for row in cluster.rows("DHCP_Options").values()] == ["own.team"]
     v4, v6 = told(cluster, "own.team")
@@ -97,7 +98,7 @@ def test_a_pod_has_options_of_its_own_in_any_subnet() -> None:
 
 
 def test_a_subnet_names_its_rows() -> None:
-    cluster = cluster_with()
+    cluster = default_cluster()
     cluster.apply(subnet(), subnet("green", cidrBlock="10.21.0.0/24", enableDHCP=False))
     uuids = [str(cluster.rows("DHCP_Options")[f"blue||{block}"].uuid) for block in ("10.20.0.0/24", "fd00:20::/64")]
     told_now = msgspec.json.decode(cluster.get(SUBNETS, "blue").status)
@@ -109,7 +110,7 @@ def test_a_subnet_names_its_rows() -> None:
 
 
 def test_a_subnet_becomes_dual_stack_while_pods_run() -> None:
-    cluster = cluster_with()
+    cluster = default_cluster()
     cluster.apply(subnet(cidrBlock="10.20.0.0/24"), pod("old", "team"))
     cluster.apply(subnet(), pod("new", "team"))
     assert told(cluster, "old.team")[0] and not told(cluster, "old.team")[1]
@@ -117,7 +118,7 @@ def test_a_subnet_becomes_dual_stack_while_pods_run() -> None:
 
 
 def test_the_router_advertises_itself() -> None:
-    cluster = cluster_with()
+    cluster = default_cluster()
     cluster.apply(subnet(enableDHCP=False, enableIPv6RA=True))
     port = "ovn-cluster-blue"
     by_default = {"address_mode": "dhcpv6_stateful", "max_interval": "30", "min_interval": "5", "send_periodic": "true"}
@@ -143,7 +144,7 @@ def test_the_router_advertises_itself() -> None:
     ],
 )
 def test_a_wrong_option_is_left_out_and_told(spec: dict[str, Any], words: str) -> None:
-    cluster = cluster_with()
+    cluster = default_cluster()
     cluster.apply(subnet(**spec), pod("web", "team"))
     assert [f.message for f in cluster.failures if words in f.message]
     assert all(len(f.message) < 700 for f in cluster.failures)
@@ -152,7 +153,7 @@ def test_a_wrong_option_is_left_out_and_told(spec: dict[str, Any], words: str) -
 
 
 def test_a_pod_with_a_wrong_option_has_its_network() -> None:
-    cluster = cluster_with()
+    cluster = default_cluster()
     cluster.apply(subnet(), asking(v4='lease_time=60,hostname=x" || 1', v6="dns_server=10.0.0.1"))
     messages = {f.message for f in cluster.failures}
     assert len(messages) == 2 and all("until then it is left out" in message for message in messages)

@@ -22,6 +22,7 @@ from ovnloom.sdk import PODS
 from ovnloom.sdk.names import ALLOW_ANY_SENDER, ALLOW_ROUTES, IP_ADDRESS
 from ovnloom.sdk.testing import FakeCluster, pod
 from ovnloom.sdk.workloads import DEPLOYMENTS
+from tests.copies import built_once
 from tests.plugins.vpc.objects import Manifest, manifest
 from tests.plugins.vpc.objects import gateway as ready_node
 
@@ -54,9 +55,7 @@ def empty() -> FakeCluster:
     return FakeCluster(*load(CONTROLLER, Config()).plugins)
 
 
-def prepared(*manifests: Manifest, cluster: FakeCluster | None = None, nodes: int = 3) -> FakeCluster:
-    """Vpc ``blue`` with the Subnets ``inside`` and ``other``, and the macvlan Subnet ``wire``."""
-    cluster = cluster or empty()
+def _add_network(cluster: FakeCluster, nodes: int) -> FakeCluster:
     cluster.apply(*(ready_node(number) for number in range(1, nodes + 1)), controller(), namespace(TEAM, ALLOW_ANY_SENDER, ALLOW_ROUTES))
     cluster.apply(
         manifest("Vpc", "blue", namespaces=[TEAM]),
@@ -64,6 +63,17 @@ def prepared(*manifests: Manifest, cluster: FakeCluster | None = None, nodes: in
         manifest("Subnet", "other", vpc="blue", cidrBlock=OTHER),
         manifest("Subnet", "wire", cidrBlock=OUTSIDE, provider="wire.kube-system"),
     )
+    return cluster
+
+
+@built_once
+def _network(nodes: int) -> FakeCluster:
+    return _add_network(empty(), nodes)
+
+
+def prepared(*manifests: Manifest, cluster: FakeCluster | None = None, nodes: int = 3) -> FakeCluster:
+    """Vpc ``blue`` with the Subnets ``inside`` and ``other``, and the macvlan Subnet ``wire``."""
+    cluster = _add_network(cluster, nodes) if cluster else _network(nodes)
     cluster.apply(*manifests)
     return cluster
 

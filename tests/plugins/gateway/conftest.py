@@ -5,7 +5,8 @@ from typing import Any
 
 import pytest
 
-from ovnloom.sdk.testing import FakeCluster, cluster_with
+from ovnloom.sdk.testing import FakeCluster
+from tests.copies import built_once, default_cluster
 
 Make = Callable[..., dict[str, Any]]
 
@@ -31,7 +32,8 @@ def subnet(name: str = "web", **spec: Any) -> dict[str, Any]:
 
 
 @pytest.fixture
+@built_once
 def cluster() -> FakeCluster:
-    made = cluster_with()
+    made = default_cluster()
     made.apply(*(node(number) for number in (1, 2, 3)))
     return made

@@ -26,6 +26,7 @@ from ovnloom.sdk.names import CHASSIS, IC_GATEWAY_LABEL, REMOTE_TUNNELS
 from ovnloom.sdk.node import NftSet, OvsExternalId
 from ovnloom.sdk.testing import FakeCluster, cluster_with, node, pod
 from tests.cli.test_trace import traced
+from tests.copies import built_once
 from tests.plugins.subnet.test_live_migration import PORT, Machine
 from tests.plugins.vpc.objects import manifest
 
@@ -53,6 +54,7 @@ def status(*routes: tuple[str, str], chassis: str = "far") -> dict[str, Any]:
     return config_map("ovn-ic-status", {"status": json.dumps(content)})
 
 
+@built_once
 def joined(plugin: Any = InterconnectPlugin) -> FakeCluster:
     cluster = cluster_with(plugin)
     cluster.external_write(  # as ovn-northd and ovn-ic do

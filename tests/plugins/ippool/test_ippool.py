@@ -10,7 +10,8 @@ import pytest
 from ovnloom.plugins.ippool.model import IP_POOLS, IpPool
 from ovnloom.sdk import NAMESPACES, PODS, SUBNETS, Invalid
 from ovnloom.sdk.names import IP_ADDRESS, IP_FAMILY, IP_POOL, LOGICAL_SWITCH
-from ovnloom.sdk.testing import FakeCluster, cluster_with, pod
+from ovnloom.sdk.testing import FakeCluster, pod
+from tests.copies import built_once, default_cluster
 
 
 def pool(name: str = "office", *ips: str, subnet: str = "ovn-default", **spec: Any) -> dict[str, Any]:
@@ -40,8 +41,9 @@ def told(cluster: FakeCluster, name: str) -> str:
 
 
 @pytest.fixture
+@built_once
 def cluster() -> FakeCluster:
-    made = cluster_with()
+    made = default_cluster()
     made.apply(namespace("shop"), namespace("other"), pool(namespaces=["shop"]))
     return made
 
@@ -71,7 +73,7 @@ def test_an_address_that_its_subnet_excludes_is_counted_until_its_pod_goes(clust
 
 
 def test_a_pod_that_is_seen_before_its_pool_waits_for_it(monkeypatch: pytest.MonkeyPatch) -> None:
-    cluster = cluster_with()
+    cluster = default_cluster()
     cluster.apply(namespace("shop"), pool("other", ips=["10.16.8.1"]))
     cache, advance = cluster.caches[IP_POOLS.resource], cluster.caches[IP_POOLS.resource].advance
 
@@ -418,7 +420,7 @@ def test_tenants_do_not_take_addresses_of_others_pools(cluster: FakeCluster) -> 
 
 
 def test_both_families() -> None:
-    cluster = cluster_with()
+    cluster = default_cluster()
     spec = {"cidrBlock": "10.20.0.0/24,fd20::/120", "namespaces": ["shop"]}
     cluster.apply({"apiVersion": "kubeovn.io/v1", "kind": "Subnet", "metadata": {"name": "web"}, "spec": spec}, namespace("shop"))
     cluster.apply(pool("both", "10.20.0.9", "fd20::9", subnet="web", namespaces=["shop"]), pod("a", "shop"))

@@ -7,7 +7,8 @@ from typing import Any
 from ovnloom.plugins.loadbalancer.model import SERVICES
 from ovnloom.sdk import IPS
 from ovnloom.sdk.names import LOAD_BALANCER_CLASS
-from ovnloom.sdk.testing import FakeCluster, cluster_with, pod
+from ovnloom.sdk.testing import FakeCluster, pod
+from tests.copies import built_once, default_cluster
 from tests.plugins.service.words import endpoint, piece, service
 from tests.plugins.vpc.objects import gateway, manifest, physical
 
@@ -21,12 +22,18 @@ BLUE = [
 ]
 
 
-def connected(*objects: Any) -> FakeCluster:
-    """The default Vpc and Vpc ``blue`` in the Subnet ``external``. In each a Pod ``web`` is the endpoint of a Service of that name."""
-    cluster = cluster_with()
+@built_once
+def _with_ipv4_endpoints() -> FakeCluster:
+    cluster = default_cluster()
     cluster.apply(gateway(1), *EXTERNAL, manifest("Vpc", "ovn-cluster", enableExternal=True), *BLUE)
     cluster.apply(pod("web"), pod("web", "blue"))
     cluster.apply(piece(endpoint("10.16.0.2", "web")), piece(endpoint("10.66.0.2", "web"), namespace="blue"))
+    return cluster
+
+
+def connected(*objects: Any) -> FakeCluster:
+    """The default Vpc and Vpc ``blue`` in the Subnet ``external``. In each a Pod ``web`` is the endpoint of a Service of that name."""
+    cluster = _with_ipv4_endpoints()
     cluster.apply(piece(endpoint("fd00:66::2", "web"), namespace="blue", name="web-6"), *objects)
     return cluster
 

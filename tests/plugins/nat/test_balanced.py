@@ -10,6 +10,7 @@ import pytest
 from ovnloom.plugins.nat.rules import ROUTER_LB_RULES
 from ovnloom.plugins.service.model import SERVICES, SWITCH_LB_RULES
 from ovnloom.sdk.testing import FakeCluster, pod
+from tests.copies import built_once
 from tests.plugins.nat.test_rules import E1, NAT, A, B, dnat
 from tests.plugins.nat.test_rules import why as why_of
 from tests.plugins.nat.words import eip, outside
@@ -21,6 +22,7 @@ DNS = {"name": "dns", "port": 53, "targetPort": 5353, "protocol": "UDP"}
 
 
 @pytest.fixture
+@built_once
 def cluster() -> FakeCluster:
     made = outside(*NAT)
     made.apply(pod("a", "shop", labels={"app": "web"}), pod("b", "shop", labels={"app": "web"}), eip("e1"), eip("e2"))

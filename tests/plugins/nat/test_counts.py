@@ -16,14 +16,15 @@ from tests.plugins.nat.test_rules import NAT, dnat, fip, snat, status
 from tests.plugins.nat.words import eip, outside
 from tests.plugins.test_linear_cost import Calls
 from tests.plugins.underlay.objects import manifest, subnet
+from tests.thorough import FULL
 
-MANY = 500
+MANY, PODS_BEHIND = (500, 200) if FULL else (100, 40)
 
 
 def served() -> tuple[FakeCluster, int]:
     """A cluster with so many OvnEips, an OvnFip for each, and the number of transactions for them."""
     cluster, transactions = outside(subnet("external", "10.5.200.0/21", gateway="10.5.200.1", namespaces=[]), *NAT), 0
-    cluster.apply(*(pod(f"p{number}", "shop") for number in range(200)))
+    cluster.apply(*(pod(f"p{number}", "shop") for number in range(PODS_BEHIND)))
     cluster.apply(manifest("Vpc", "blue", staticRoutes=[{"cidr": "0.0.0.0/0", "nextHopIP": "10.5.200.1"}]))
     commit = cluster.commit
 
@@ -35,7 +36,7 @@ def served() -> tuple[FakeCluster, int]:
     cluster.commit = counted  # type: ignore[method-assign]
     for number in range(MANY):
         cluster.put(eip(f"e{number}"))
-        cluster.put(fip(f"f{number}", ovnEip=f"e{number}", ipName=f"p{number % 200}.shop"))
+        cluster.put(fip(f"f{number}", ovnEip=f"e{number}", ipName=f"p{number % PODS_BEHIND}.shop"))
     cluster.settle(2000)
     return cluster, transactions
 

@@ -9,10 +9,12 @@ import pytest
 from ovnloom.plugins.nat.model import OVN_EIPS
 from ovnloom.sdk import IPS
 from ovnloom.sdk.testing import FakeCluster
+from tests.copies import built_once
 from tests.plugins.nat.words import eip, outside, told
 
 
 @pytest.fixture
+@built_once
 def cluster() -> FakeCluster:
     return outside()
 

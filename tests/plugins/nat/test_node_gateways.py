@@ -14,7 +14,8 @@ from ovnloom.plugins.nat.agent import NatAgent
 from ovnloom.plugins.nat.model import NODE_GATEWAY_ERROR, NODE_GATEWAY_LABEL, OVN_EIPS
 from ovnloom.sdk.names import CHASSIS, report_key
 from ovnloom.sdk.node import OneArmedRouter
-from ovnloom.sdk.testing import FakeCluster, cluster_with, pod
+from ovnloom.sdk.testing import FakeCluster, pod
+from tests.copies import built_once, default_cluster
 from tests.plugins.egressgateway.objects import tracer_of
 from tests.plugins.vpc.objects import Manifest, gateway, manifest, physical, unplugged
 
@@ -33,8 +34,9 @@ def why_not_ready(cluster: FakeCluster, name: str = "n1") -> str:
 
 
 @pytest.fixture
+@built_once
 def cluster() -> FakeCluster:
-    made = cluster_with()
+    made = default_cluster()
     made.apply(gateway(1), gateway(2), *physical(gateway="10.5.204.254"))
     made.apply(manifest("OvnEip", "n1", type="lsp", v4Ip="10.5.204.11", macAddress=MAC))
     return made

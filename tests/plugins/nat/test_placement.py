@@ -9,6 +9,7 @@ import pytest
 from ovnloom.plugins.nat.model import OVN_EIPS
 from ovnloom.sdk.names import report_key
 from ovnloom.sdk.testing import FakeCluster, node, pod
+from tests.copies import built_once
 from tests.plugins.nat.test_rules import E1, NAT, dnat, fip, snat, status, why
 from tests.plugins.nat.words import eip, outside
 from tests.plugins.underlay.objects import manifest
@@ -17,6 +18,7 @@ CONFIG = {"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": "ovn-ext
 
 
 @pytest.fixture
+@built_once
 def cluster() -> FakeCluster:
     made = outside(*NAT, node("n2", "192.0.2.2"))
     made.apply(pod("a", "shop"), pod("far", "shop", "n2"), eip("e1"), eip("e2"))

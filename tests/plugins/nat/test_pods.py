@@ -12,6 +12,7 @@ from ovnloom.plugins.nat.rules import OVN_FIPS, RULES
 from ovnloom.sdk import IPS, PODS
 from ovnloom.sdk.names import ALLOWED_NAMESPACES, TENANTS
 from ovnloom.sdk.testing import FakeCluster, node, pod
+from tests.copies import built_once
 from tests.plugins.nat.test_rules import translated
 from tests.plugins.nat.words import EXTERNAL, eip, outside, told
 from tests.plugins.underlay.objects import manifest
@@ -20,6 +21,7 @@ X, Y = "10.5.204.110", "10.5.204.111"
 
 
 @pytest.fixture
+@built_once
 def cluster() -> FakeCluster:
     return outside(manifest("Vpc", "ovn-cluster", enableExternal=True))
 

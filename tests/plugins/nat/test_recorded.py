@@ -19,7 +19,8 @@ from ovnloom.plugins.nat.model import OVN_EIPS
 from ovnloom.plugins.nat.rules import RULES
 from ovnloom.plugins.nat.targets import VIPS
 from ovnloom.sdk import CONFIG_MAPS, NODES, PODS
-from ovnloom.sdk.testing import FakeCluster, cluster_with
+from ovnloom.sdk.testing import FakeCluster
+from tests.copies import default_cluster
 
 FOLDER = Path(__file__).parents[2] / "vectors/scenes"
 SCENES = ["ovn-eip", "ovn-fip", "ovn-snat", "ovn-dnat", "ovn-nat-dual", "router-lb-rule", "external-gateway", "external-gateway-by-nic"]
@@ -83,7 +84,7 @@ def own(cluster: FakeCluster) -> Facts:
 
 @pytest.mark.parametrize("scene", SCENES)
 def test_a_scene(scene: str) -> None:
-    cluster = cluster_with()
+    cluster = default_cluster()
     cluster.delete(NODES, "n1")
     for step in json.loads(gzip.decompress((FOLDER / f"{scene}.json.gz").read_bytes()))["steps"]:
         for name in step.get("delete") or ():

@@ -14,6 +14,7 @@ from ovnloom.plugins.nat.model import OVN_EIPS
 from ovnloom.plugins.nat.rules import OVN_DNAT_RULES, OVN_FIPS, OVN_SNAT_RULES, RULES
 from ovnloom.sdk import IPS, PODS, SUBNETS, VPCS
 from ovnloom.sdk.testing import FakeCluster, pod
+from tests.copies import built_once
 from tests.plugins.nat.words import eip, outside, told
 from tests.plugins.underlay.objects import manifest
 from tests.plugins.vpc.test_port_names import rebuilt
@@ -27,6 +28,7 @@ A, B, E1, E2 = "10.80.0.2", "10.80.0.3", "10.5.204.102", "10.5.204.103"
 
 
 @pytest.fixture
+@built_once
 def cluster() -> FakeCluster:
     """Pods ``a`` and ``b`` in Vpc ``blue``, and two OvnEips."""
     made = outside(*NAT)

@@ -13,6 +13,7 @@ from ovnloom.cli.trace.walk import Packet, PacketPath, Verdict, follow, framed
 from ovnloom.core.base.net import address
 from ovnloom.sdk.testing import FakeCluster, pod
 from tests.cli.test_trace import traced, tracer
+from tests.copies import built_once
 from tests.plugins.nat.test_rules import E1, E2, NAT, A, B, dnat, fip, snat
 from tests.plugins.nat.words import eip, outside
 from tests.plugins.underlay.objects import manifest
@@ -20,6 +21,7 @@ from tests.plugins.vpc.objects import physical
 
 
 @pytest.fixture
+@built_once
 def cluster() -> FakeCluster:
     """Pod ``b`` is reached at E1, all are seen as E2, and port 80 of that is a port of ``a``."""
     made = outside(*NAT)

@@ -18,6 +18,7 @@ from ovnloom.sdk import Key
 from ovnloom.sdk.node import NftRule
 from ovnloom.sdk.simulation.dry_run import DryRun
 from ovnloom.sdk.testing import FakeCluster, pod
+from tests.copies import built_once
 from tests.plugins.nat.test_balanced import HTTP, balanced, rule
 from tests.plugins.nat.test_pods import X, annotated
 from tests.plugins.nat.test_rules import E1, NAT, A, B, dnat, fip, snat, status, translated
@@ -31,6 +32,7 @@ DEFAULT = {"cidr": "0.0.0.0/0", "nextHopIP": EXTERNAL_GATEWAY}
 
 
 @pytest.fixture
+@built_once
 def cluster() -> FakeCluster:
     """The OvnEip ``e1`` is in ``external``, and ``public`` in the Subnet of that name."""
     made = outside(*NAT, vlan("public", 205), subnet("public", "10.5.205.0/24", "public", gateway=PUBLIC_GATEWAY, namespaces=[]))

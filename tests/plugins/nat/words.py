@@ -4,7 +4,8 @@ from __future__ import annotations
 
 from typing import Any
 
-from ovnloom.sdk.testing import FakeCluster, cluster_with
+from ovnloom.sdk.testing import FakeCluster
+from tests.copies import default_cluster
 from tests.plugins.underlay.objects import manifest, network, subnet, vlan
 from tests.plugins.vpc.objects import gateway
 
@@ -17,7 +18,7 @@ def eip(name: str, **spec: Any) -> dict[str, Any]:
 
 def outside(*objects: Any) -> FakeCluster:
     """A cluster with the Subnet ``external`` on a Vlan whose gateway node is ``n1``, and *objects*."""
-    cluster = cluster_with()
+    cluster = default_cluster()
     cluster.apply(gateway(1), network(), vlan("office", 204), EXTERNAL, *objects)
     return cluster
 

@@ -11,8 +11,9 @@ from ovnloom.plugins.natgateway.workload import LABEL, STATEFUL_SETS
 from ovnloom.sdk import PODS, Kind
 from ovnloom.sdk.names import NIC
 from ovnloom.sdk.node import Address, NftElement
-from ovnloom.sdk.testing import FakeCluster, cluster_with, pod
+from ovnloom.sdk.testing import FakeCluster, pod
 from ovnloom.sdk.workloads import DEPLOYMENTS
+from tests.copies import built_once, default_cluster
 from tests.plugins.vpc.objects import Manifest, manifest
 from tests.plugins.vpc.objects import gateway as numbered_node
 
@@ -61,7 +62,15 @@ def policy(name: str, binding: str, *rules: dict[str, Any], shared: bool = True)
 
 def network(cluster: FakeCluster | None = None) -> FakeCluster:
     """Three nodes, Vpc ``blue`` with the Subnets ``web`` and ``db``, and the external Subnet ``wire`` on ``eth1``."""
-    cluster = cluster or cluster_with()
+    return _add_network(cluster) if cluster else _network()
+
+
+@built_once
+def _network() -> FakeCluster:
+    return _add_network(default_cluster())
+
+
+def _add_network(cluster: FakeCluster) -> FakeCluster:
     routes = [{"cidr": "0.0.0.0/0", "nextHopIP": "10.0.1.254", "policy": "policyDst"}]
     cluster.apply(namespace(SYSTEM), *map(numbered_node, (1, 2, 3)), manifest("Vpc", "blue", staticRoutes=routes))
     cluster.apply(
@@ -72,11 +81,19 @@ def network(cluster: FakeCluster | None = None) -> FakeCluster:
     return cluster
 
 
-def serving(*objects: Manifest, **spec: Any) -> FakeCluster:
-    """``network`` with the gateway ``gw``, its running Pod, and *objects*."""
+def _started(**spec: Any) -> FakeCluster:
     cluster = network()
     cluster.apply(gateway(**{"lanIp": "10.0.1.254,fd00:1::254", **spec}))
     start(cluster)
+    return cluster
+
+
+_started_as_usual = built_once(_started)
+
+
+def serving(*objects: Manifest, **spec: Any) -> FakeCluster:
+    """``network`` with the gateway ``gw``, its running Pod, and *objects*."""
+    cluster = _started(**spec) if spec else _started_as_usual()
     apply(cluster, *objects)
     return cluster
 

@@ -18,6 +18,7 @@ from ovnloom.sdk.names import ALLOW_ANY_SENDER, APPLIED_SPEC, CONFIGURED_BY, IP_
 from ovnloom.sdk.node import NftChain, PodRoute
 from ovnloom.sdk.testing import FakeCluster, pod
 from ovnloom.sdk.workloads import DEPLOYMENTS
+from tests.copies import built_once
 from tests.plugins.natgateway.objects import (
     POD,
     SYSTEM,
@@ -294,6 +295,7 @@ def test_the_name_of_a_stateful_set_has_no_dot() -> None:
 
 
 @pytest.fixture
+@built_once
 def pair() -> FakeCluster:
     """The Pods ``a`` on n1, which is active, and ``b`` on n2."""
     cluster = network()

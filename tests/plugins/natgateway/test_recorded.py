@@ -13,7 +13,8 @@ import pytest
 from ovnloom.plugins.natgateway.model import EIPS, GATEWAYS, QOS_POLICIES
 from ovnloom.plugins.natgateway.rules import RULES
 from ovnloom.sdk.names import IP_ADDRESS, LOGICAL_SWITCH
-from ovnloom.sdk.testing import FakeCluster, cluster_with
+from ovnloom.sdk.testing import FakeCluster
+from tests.copies import default_cluster
 from tests.plugins.natgateway.objects import apply, written
 
 FOLDER = Path(__file__).parents[2] / "vectors/scenes"
@@ -43,7 +44,7 @@ def compare_object(cluster: FakeCluster, key: str, recorded: dict[str, Any]) -> 
 
 @pytest.mark.parametrize("scene", ["vpc-nat-gateway", "vpc-nat-gateway-ha"])
 def test_scene(scene: str) -> None:
-    cluster = cluster_with()
+    cluster = default_cluster()
     for step in json.loads(gzip.decompress((FOLDER / f"{scene}.json.gz").read_bytes()))["steps"]:
         apply(cluster, *step.get("apply", ()))
         for key in step.get("delete") or ():

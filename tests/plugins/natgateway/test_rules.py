@@ -20,6 +20,7 @@ from ovnloom.sdk.internal import pod_configs
 from ovnloom.sdk.internal.pod_values import checked_answer
 from ovnloom.sdk.node import NftElement, RateLimit
 from ovnloom.sdk.testing import FakeCluster, counts
+from tests.copies import built_once
 from tests.plugins.natgateway.objects import (
     POD,
     SYSTEM,
@@ -46,6 +47,7 @@ PREFIX = "ovn.kubernetes.io/"
 
 
 @pytest.fixture
+@built_once
 def cluster() -> FakeCluster:
     return serving(eip("one", 7), eip("two", 8))
 

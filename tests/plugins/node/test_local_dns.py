@@ -9,7 +9,7 @@ from ovnloom.plugins.node.local_dns import ANSWERS_TABLE
 from ovnloom.plugins.node.settings import NodeConfig
 from ovnloom.sdk import ClusterConfig
 from ovnloom.sdk.node import Route, Rule
-from ovnloom.sdk.testing import cluster_with
+from tests.copies import default_cluster
 from tests.plugins.underlay.objects import network, subnet, vlan
 
 
@@ -21,7 +21,7 @@ def test_an_address_that_pods_cannot_reach_is_refused(address: str) -> None:
 
 @pytest.mark.parametrize("connected", [True, False])
 def test_answers_to_a_vlan_go_back_the_way_that_the_query_came(connected: bool) -> None:
-    cluster = cluster_with()
+    cluster = default_cluster()
     cluster.apply(network(), vlan("office", 10), subnet(u2oInterconnection=connected))
     state = cluster.node_state(NodeAgent(NodeConfig(local_dns=("169.254.20.10",)), ClusterConfig()))
     assert (Rule(1, "169.254.20.10/32", ANSWERS_TABLE) in state) == connected

@@ -19,7 +19,8 @@ from ovnloom.plugins.qos.plugin import QosPlugin
 from ovnloom.plugins.subnet.plugin import SubnetPlugin
 from ovnloom.plugins.vpc.plugin import VpcPlugin
 from ovnloom.sdk.node import OvsQos
-from ovnloom.sdk.testing import FakeCluster, cluster_with, node, pod
+from ovnloom.sdk.testing import FakeCluster, node, pod
+from tests.copies import built_once, default_cluster
 
 P = "ovn.kubernetes.io/"
 
@@ -33,6 +34,7 @@ def notes(**said: str) -> dict[str, str]:
 
 
 @pytest.fixture
+@built_once
 def cluster() -> FakeCluster:
     made = FakeCluster(VpcPlugin, SubnetPlugin, NodePlugin, QosPlugin)
     made.apply(node("n1"))
@@ -71,7 +73,7 @@ def test_the_rates_of_a_node_are_seen_from_its_pods(cluster: FakeCluster) -> Non
 
 
 def test_the_rate_of_a_node_counts_for_a_subnet_with_several_gateways() -> None:
-    cluster = cluster_with()
+    cluster = default_cluster()
     for name in ("n1", "n2"):
         cluster.apply(node(name, f"192.0.2.{name[1]}", annotations={P + "chassis": f"c{name[1]}", **notes(egress_rate="10")}))
     spec = {"cidrBlock": "10.20.0.0/24", "gatewayType": "centralized", "gatewayNode": "n1,n2"}

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import Any
 
-from hypothesis import given, settings
+from hypothesis import given
 from hypothesis import strategies as st
 
 from ovnloom.core.kube.kinds import NODES, PODS
@@ -14,6 +14,7 @@ from ovnloom.plugins.service.plugin import ServicePlugin
 from ovnloom.plugins.subnet.plugin import SubnetPlugin
 from ovnloom.plugins.vpc.plugin import VpcPlugin
 from ovnloom.sdk.testing import Database, FakeCluster, pod
+from tests.generated import examples
 from tests.plugins.conftest import NODE
 from tests.plugins.service.words import endpoint, piece, service
 
@@ -100,7 +101,7 @@ def told(world: FakeCluster) -> dict[str, Any]:
     }
 
 
-@settings(max_examples=60, deadline=None)
+@examples(15, full=60)
 @given(st.lists(st.tuples(st.one_of(PUTS, GONE), st.booleans()), max_size=14))
 def test_any_order_ends_in_the_rows_of_a_fresh_rendering(events: list[tuple[Any, bool]]) -> None:
     world = FakeCluster(VpcPlugin, SubnetPlugin, NodePlugin, ServicePlugin)

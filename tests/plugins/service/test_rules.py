@@ -10,7 +10,8 @@ import pytest
 from ovnloom.core.kube.kinds import IPS, PODS
 from ovnloom.core.kube.naming import LABEL_1035
 from ovnloom.plugins.service.model import SERVICES, SWITCH_LB_RULES
-from ovnloom.sdk.testing import FakeCluster, cluster_with, pod
+from ovnloom.sdk.testing import FakeCluster, pod
+from tests.copies import default_cluster
 from tests.plugins.service.words import endpoint, members, piece, service, vips
 
 LB = "switch-lb-rule:front:tcp"
@@ -232,7 +233,7 @@ def vip(**spec: object) -> dict[str, object]:
 
 
 def test_further_subnets_are_served_by_the_balancers_of_a_vips_vpc() -> None:
-    world = cluster_with()
+    world = default_cluster()
     world.apply({"apiVersion": "kubeovn.io/v1", "kind": "Vpc", "metadata": {"name": "blue"}, "spec": {}})
     for name, spec in {
         "far": {"vpc": "blue", "cidrBlock": "10.30.0.0/24"},

@@ -16,11 +16,13 @@ from ovnloom.plugins.service.plugin import ServicePlugin
 from ovnloom.plugins.subnet.plugin import SubnetPlugin
 from ovnloom.plugins.vpc.plugin import VpcPlugin
 from ovnloom.sdk.testing import FakeCluster, pod
+from tests.copies import built_once
 from tests.plugins.conftest import NODE
 from tests.plugins.service.words import endpoint, members, piece, service, vips
 
 
 @pytest.fixture
+@built_once
 def world() -> FakeCluster:
     """A new installation."""
     world = FakeCluster(VpcPlugin, SubnetPlugin, NodePlugin, ServicePlugin, AclPlugin)

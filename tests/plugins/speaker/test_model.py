@@ -43,6 +43,7 @@ from ovnloom.sdk import ClusterConfig
 from ovnloom.sdk.names import ALLOW_ROUTES, NETWORKS, OWNER_UID, TENANTS
 from ovnloom.sdk.testing import FakeCluster, cluster_with
 from ovnloom.sdk.testing import pod as manifest
+from tests.copies import default_cluster
 from tests.plugins.subnet.test_attachments import network
 from tests.plugins.subnet.test_attachments import subnet as attached_subnet
 
@@ -362,7 +363,7 @@ def test_only_what_is_needed_is_watched(settings: dict[str, Any], kinds: Iterabl
 )
 def test_who_writes_the_annotation_is_warned(said: str, spec: dict[str, Any], words: str) -> None:
     plugin = SpeakerPlugin(SpeakerConfig(), ClusterConfig())
-    view = cluster_with().engine.rendering.view()
+    view = default_cluster().engine.rendering.view()
     heard = list(plugin.admission_warnings(sdk.Subnet(meta("shop", bgp=said), sdk.SubnetSpec(**spec)), view))
     assert (len(heard) == 1 and words in heard[0]) if words else not heard
 

@@ -7,7 +7,8 @@ from typing import Any
 import pytest
 
 from ovnloom.core.kube.kinds import PODS, SUBNETS, VPCS
-from ovnloom.sdk.testing import FakeCluster, cluster_with, pod
+from ovnloom.sdk.testing import FakeCluster, pod
+from tests.copies import default_cluster
 
 PREFIX = "ovn.kubernetes.io/"
 
@@ -70,7 +71,7 @@ def test_allowed(world: FakeCluster, case: str) -> None:
 
 
 def test_the_address_of_a_vip_is_not_free() -> None:
-    cluster = cluster_with()
+    cluster = default_cluster()
     cluster.apply(crd("Vip", "entry", subnet="ovn-default", namespace="shop", v4ip="10.16.0.50"))
     [message] = cluster.refused(asking("other", "10.16.0.50"))
     assert "10.16.0.50 is the address of IP object" in message

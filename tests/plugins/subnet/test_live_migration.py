@@ -14,7 +14,8 @@ import pytest
 from ovnloom.plugins.subnet.kubevirt import INSTANCES, MIGRATIONS, VIRTUAL_MACHINES
 from ovnloom.sdk import IPS, PODS
 from ovnloom.sdk.names import ANNOTATION, IP_ADDRESS, MAC_ADDRESS, MACHINE_PODS, NETWORKS
-from ovnloom.sdk.testing import FakeCluster, cluster_with, node, pod
+from ovnloom.sdk.testing import FakeCluster, node, pod
+from tests.copies import built_once, default_cluster
 from tests.plugins.subnet import kubevirt
 from tests.plugins.subnet.kubevirt import Manifest
 
@@ -114,8 +115,9 @@ class Machine:
 
 
 @pytest.fixture
+@built_once
 def cluster() -> FakeCluster:
-    made = cluster_with()
+    made = default_cluster()
     made.apply(node("n2", "192.0.2.2"), node("n3", "192.0.2.3"), BLUE_NETWORK)
     return made
 
@@ -129,7 +131,7 @@ def db(cluster: FakeCluster) -> Machine:
 
 def test_the_port_is_bound_as_kube_ovn_bound_it() -> None:
     """Kube-OVN was recorded with these objects. It binds a port only during a migration and right after it."""
-    cluster, compared = cluster_with(), 0
+    cluster, compared = default_cluster(), 0
     kinds = {kind.kind: kind for kind in (PODS, VIRTUAL_MACHINES, INSTANCES, MIGRATIONS)}
 
     def uid(named: re.Match[str]) -> str:

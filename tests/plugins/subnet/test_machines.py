@@ -9,7 +9,8 @@ import pytest
 from ovnloom.core.kube.kinds import IPS, PODS
 from ovnloom.core.kube.names import MAC_ADDRESS
 from ovnloom.plugins.subnet.owners import MIGRATION_JOB, VIRTUAL_MACHINES
-from ovnloom.sdk.testing import FakeCluster, cluster_with, node, pod
+from ovnloom.sdk.testing import FakeCluster, node, pod
+from tests.copies import default_cluster
 
 OTHER_NODE = node("n2", "192.168.0.3")
 MACHINE = {"apiVersion": "kubevirt.io/v1", "kind": "VirtualMachine", "metadata": {"name": "db", "namespace": "lab"}}
@@ -68,7 +69,7 @@ def test_the_address_goes_with_the_machine(world: FakeCluster) -> None:
 
 
 def test_a_port_that_waits_for_its_machine_to_speak() -> None:
-    world = cluster_with()
+    world = default_cluster()
     world.apply(pod("web", annotations={"ovn.kubernetes.io/activation_strategy": "rarp"}))
     options = world.rows("Logical_Switch_Port")["web.default"]["options"]
     assert options == {"requested-chassis": "n1,n1", "activation-strategy": "rarp"} and not world.failures

@@ -9,7 +9,8 @@ import pytest
 
 from ovnloom.core.kube.kinds import PODS
 from ovnloom.plugins.vip.model import VIPS
-from ovnloom.sdk.testing import FakeCluster, cluster_with, pod
+from ovnloom.sdk.testing import FakeCluster, pod
+from tests.copies import default_cluster
 
 BOTH = "10.210.0.0/28,fd00:210::/112"
 DB = {"apiVersion": "apps/v1", "kind": "StatefulSet", "metadata": {"name": "db", "uid": "s"}, "spec": {"replicas": 2}}
@@ -36,7 +37,7 @@ def launcher(run: str) -> dict[str, Any]:
 
 
 def cluster(*more: dict[str, Any], cidr: str = BOTH) -> FakeCluster:
-    made = cluster_with()
+    made = default_cluster()
     made.apply({"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": "default"}}, subnet(cidr, namespaces=["default"]))
     made.apply(DB, MACHINE, *more)
     return made

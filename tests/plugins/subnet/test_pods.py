@@ -9,7 +9,8 @@ from ovnloom.core.kube.kinds import IPS, PODS, STATEFULSETS, SUBNETS
 from ovnloom.core.kube.names import IP_ADDRESS
 from ovnloom.core.ovn.ops import Update
 from ovnloom.core.ovn.schema import derived_mac
-from ovnloom.sdk.testing import FakeCluster, cluster_with, pod
+from ovnloom.sdk.testing import FakeCluster, pod
+from tests.copies import default_cluster
 
 SUBNET = """
 apiVersion: kubeovn.io/v1
@@ -395,7 +396,7 @@ def test_a_subnet_gets_its_second_family_while_pods_run(world: FakeCluster) -> N
 
 
 def test_a_pod_that_became_invalid_keeps_its_ip_object_at_a_restart() -> None:
-    cluster = cluster_with()
+    cluster = default_cluster()
     cluster.apply(pod("web"))
     cluster.apply(pod("web", annotations={"ovn.kubernetes.io/routes": "x"}))
     again = cluster.restarted()

@@ -9,7 +9,8 @@ import pytest
 from ovnloom.core.engine import render
 from ovnloom.sdk import IPS, PODS
 from ovnloom.sdk.names import IP_ADDRESS, OWNER_UID, RESERVED_LABEL
-from ovnloom.sdk.testing import FakeCluster, cluster_with, pod
+from ovnloom.sdk.testing import FakeCluster, pod
+from tests.copies import default_cluster
 
 
 def page(name: str = "web.shop", **spec: Any) -> dict[str, Any]:
@@ -27,7 +28,7 @@ def told(cluster: FakeCluster, name: str) -> str:
 
 @pytest.fixture
 def cluster() -> FakeCluster:
-    return cluster_with()
+    return default_cluster()
 
 
 def test_a_reservation_waits_for_its_pod_and_outlives_it(cluster: FakeCluster) -> None:

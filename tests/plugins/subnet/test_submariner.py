@@ -6,14 +6,15 @@ import pytest
 
 from ovnloom.plugins.subnet.agent import SUBMARINER_GATEWAY, SubnetAgent
 from ovnloom.sdk.node import NftSet
-from ovnloom.sdk.testing import cluster_with, node
+from ovnloom.sdk.testing import node
+from tests.copies import default_cluster
 
 
 @pytest.mark.parametrize(
     ("label", "gateways", "kept"), [("true", "n1", True), ("true", "n1:192.0.2.7", True), ("true", "n1,n2", False), ("", "n1", False)]
 )
 def test_clients_of_services_keep_their_addresses_if_replies_return_by_the_node(label: str, gateways: str, kept: bool) -> None:
-    cluster = cluster_with()
+    cluster = default_cluster()
     cluster.apply(node("n1", "192.0.2.1", labels={SUBMARINER_GATEWAY: label}))
     spec = {"gatewayType": "centralized", "gatewayNode": gateways}
     cluster.apply({"apiVersion": "kubeovn.io/v1", "kind": "Subnet", "metadata": {"name": "ovn-default"}, "spec": spec})

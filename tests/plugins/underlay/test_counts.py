@@ -2,13 +2,13 @@
 
 from __future__ import annotations
 
-from ovnloom.sdk.testing import cluster_with
+from tests.copies import default_cluster
 from tests.plugins.test_linear_cost import Calls
 from tests.plugins.underlay.objects import network, vlan
 
 
 def cost_of_vlans(count: int) -> int:
-    cluster = cluster_with()
+    cluster = default_cluster()
     cluster.apply(network())
     with Calls() as calls:
         for tag in range(1, count + 1):

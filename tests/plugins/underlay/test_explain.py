@@ -12,9 +12,10 @@ from ovnloom.cli.trace import report
 from ovnloom.plugins.underlay.model import PROVIDER_NETWORKS, VLANS
 from ovnloom.sdk import PODS, SUBNETS, Kind
 from ovnloom.sdk.names import report_key
-from ovnloom.sdk.testing import FakeCluster, cluster_with, node, pod
+from ovnloom.sdk.testing import FakeCluster, node, pod
 from tests.cli.explain.test_pod import CLUSTER
 from tests.cli.test_trace import traced
+from tests.copies import default_cluster
 from tests.plugins.underlay.objects import in_network, network, subnet, vlan
 
 N1 = "node n1: bridge br-net1, NIC eth1, MTU 1500"
@@ -23,7 +24,7 @@ N2 = "node n2 is not in ProviderNetwork net1 yet (NIC eth1): there is no NIC eth
 
 @pytest.fixture(scope="module")
 def cluster() -> FakeCluster:
-    made = cluster_with()
+    made = default_cluster()
     broken = {report_key("net1", "err_mesg"): "there is no NIC eth1"}
     made.apply(in_network("n1", "192.0.2.1"), node("n2", "192.0.2.2", annotations=broken))
     made.apply(network(), vlan("office", 10), subnet(u2oInterconnection=True), pod("a", "wire"), pod("other"))

@@ -11,7 +11,8 @@ from ovnloom.plugins.subnet.agent import SubnetAgent
 from ovnloom.sdk import PODS, RowKey
 from ovnloom.sdk.names import IP_ADDRESS, MAC_ADDRESS, annotation_for
 from ovnloom.sdk.node import NftRule, NftSet
-from ovnloom.sdk.testing import FakeCluster, cluster_with, pod
+from ovnloom.sdk.testing import FakeCluster, pod
+from tests.copies import built_once, default_cluster
 from tests.plugins.service.words import endpoint, piece, service
 from tests.plugins.underlay.objects import in_network, manifest, network, subnet, vlan
 
@@ -37,8 +38,9 @@ spec: {podSelector: {}, policyTypes: [Ingress], ingress: [{from: [{podSelector: 
 
 
 @pytest.fixture
+@built_once
 def cluster() -> FakeCluster:
-    made = cluster_with()
+    made = default_cluster()
     made.apply(in_network("n1", "192.0.2.1"), network(), vlan("office", 10), subnet())
     made.apply("{apiVersion: v1, kind: Namespace, metadata: {name: wire}}", pod("a", "wire", labels={"app": "web"}))
     return made
@@ -113,7 +115,7 @@ def test_security_groups(cluster: FakeCluster) -> None:
 
 
 def test_both_families() -> None:
-    cluster = cluster_with()
+    cluster = default_cluster()
     cluster.apply(in_network("n1", "192.0.2.1"), network(), vlan("office", 10))
     cluster.apply("{apiVersion: v1, kind: Namespace, metadata: {name: wire}}")
     cluster.apply(subnet(cidr="10.70.0.0/24,fd70::/64", u2oInterconnection=True), pod("a", "wire"))

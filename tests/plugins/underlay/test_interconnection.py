@@ -9,7 +9,8 @@ from ovnloom.plugins.subnet.agent import SubnetAgent
 from ovnloom.sdk import IPS, PODS, SUBNETS
 from ovnloom.sdk.names import ANNOTATION, DEFAULT_GATEWAY, GATEWAY, IP_ADDRESS
 from ovnloom.sdk.node import Route
-from ovnloom.sdk.testing import FakeCluster, cluster_with, pod
+from ovnloom.sdk.testing import FakeCluster, pod
+from tests.copies import built_once, default_cluster
 from tests.plugins.underlay.objects import in_network, manifest, network, subnet, vlan
 from tests.plugins.vpc.objects import unplugged
 
@@ -36,8 +37,9 @@ def everything(cluster: FakeCluster) -> dict[str, dict[str, object]]:
 
 
 @pytest.fixture
+@built_once
 def cluster() -> FakeCluster:
-    made = cluster_with()
+    made = default_cluster()
     made.apply(in_network("n1", "192.0.2.1"), in_network("n2", "192.0.2.2"), network(), vlan("office", 10))
     made.apply("{apiVersion: v1, kind: Namespace, metadata: {name: wire}}", subnet())
     return made

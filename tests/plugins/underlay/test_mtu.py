@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from ovnloom.sdk.names import CHASSIS, POD_MTU
-from ovnloom.sdk.testing import cluster_with
+from tests.copies import default_cluster
 from tests.plugins.underlay.objects import in_network, manifest, network, subnet, vlan
 
 PORTS = {"u2oInterconnection": "ovn-cluster-wire", "logicalGateway": "ovn-cluster-wire", "external": "lime-wire"}
@@ -16,7 +16,7 @@ PORTS = {"u2oInterconnection": "ovn-cluster-wire", "logicalGateway": "ovn-cluste
     ("pods", "nic", "told", "also_outbound"), [(1400, 1500, "1400", False), (1500, 1500, None, False), (8900, 1500, "1500", True)]
 )
 def test_the_smaller_side_decides(kind: str, pods: int, nic: int, told: str | None, also_outbound: bool) -> None:
-    cluster, gateway = cluster_with(), in_network("n1", "192.0.2.1", nic)
+    cluster, gateway = default_cluster(), in_network("n1", "192.0.2.1", nic)
     gateway["metadata"]["labels"]["ovn.kubernetes.io/external-gw"] = "true"
     gateway["metadata"]["annotations"] = {POD_MTU: str(pods), CHASSIS: "c1"}
     cluster.apply(gateway, network(), vlan("office", 10), subnet(**{} if kind == "external" else {kind: True}))

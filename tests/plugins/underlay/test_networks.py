@@ -13,7 +13,8 @@ from ovnloom.core.plugin_host.plugins import CONTROLLER
 from ovnloom.plugins.underlay.model import PROVIDER_NETWORKS, VLANS
 from ovnloom.sdk import NODES, PODS, SUBNETS, Kind
 from ovnloom.sdk.names import GATEWAY, PROVIDER_NETWORK, report_key
-from ovnloom.sdk.testing import FakeCluster, cluster_with, node, pod
+from ovnloom.sdk.testing import FakeCluster, node, pod
+from tests.copies import built_once, default_cluster
 from tests.plugins.underlay.objects import in_network, network, vlan
 
 
@@ -26,9 +27,10 @@ def conditions(cluster: FakeCluster, kind: Kind[Any] = PROVIDER_NETWORKS, name: 
 
 
 @pytest.fixture
+@built_once
 def cluster() -> FakeCluster:
     """n1 and n2 are in the network, n3 says nothing yet."""
-    made = cluster_with()
+    made = default_cluster()
     made.apply(in_network("n1", "192.0.2.1"), in_network("n2", "192.0.2.2", 9000), node("n3", "192.0.2.3"), network())
     return made
 

@@ -18,7 +18,8 @@ import pytest
 from ovnloom.plugins.underlay.model import PROVIDER_NETWORKS, VLANS
 from ovnloom.sdk import NODES, PODS, SUBNETS
 from ovnloom.sdk.names import ANNOTATION
-from ovnloom.sdk.testing import FakeCluster, cluster_with
+from ovnloom.sdk.testing import FakeCluster
+from tests.copies import default_cluster
 
 SCENES = sorted((Path(__file__).parents[2] / "vectors/scenes").glob("underlay*.json.gz"))
 KINDS = {kind.kind: kind for kind in (PODS, SUBNETS, VLANS, PROVIDER_NETWORKS)}
@@ -110,7 +111,7 @@ def expected(fact: tuple[str, ...], note: str) -> bool:
 
 @pytest.mark.parametrize("scene", SCENES, ids=lambda path: path.name.partition(".")[0])
 def test_a_scene(scene: Path) -> None:
-    cluster = cluster_with()
+    cluster = default_cluster()
     cluster.delete(NODES, "n1")
     for step in json.loads(gzip.decompress(scene.read_bytes()))["steps"]:
         for name in step.get("delete") or ():

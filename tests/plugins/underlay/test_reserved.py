@@ -9,7 +9,8 @@ import pytest
 
 from ovnloom.core.kube.kinds import PODS
 from ovnloom.sdk.names import ANNOTATION
-from ovnloom.sdk.testing import FakeCluster, cluster_with, pod
+from ovnloom.sdk.testing import FakeCluster, pod
+from tests.copies import built_once, default_cluster
 from tests.plugins.underlay.objects import in_network, manifest, network, subnet, vlan
 
 FREE = "10.70.0.77"
@@ -50,8 +51,9 @@ def held(world: FakeCluster) -> Iterable[str]:
 
 
 @pytest.fixture
+@built_once
 def world() -> FakeCluster:
-    made = cluster_with()
+    made = default_cluster()
     made.apply(network(), vlan("office", 10), in_network("n1", "10.70.0.2"), wire(), BALANCED)
     made.apply({"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": "wire"}})
     return made

@@ -11,7 +11,8 @@ from ovnloom.plugins.underlay.model import VLANS
 from ovnloom.sdk import IPS, PODS, SUBNETS
 from ovnloom.sdk.names import ANNOTATION, APPLIED_CIDR, CIDR, GATEWAY, IP_ADDRESS, LOGICAL_ROUTER, MAC_ADDRESS, TUNNEL_ADDRESSES
 from ovnloom.sdk.node import Route
-from ovnloom.sdk.testing import FakeCluster, cluster_with, node, pod
+from ovnloom.sdk.testing import FakeCluster, node, pod
+from tests.copies import built_once, default_cluster
 from tests.plugins.underlay.objects import in_network, network, subnet, vlan
 
 
@@ -32,9 +33,10 @@ def of_subnet(cluster: FakeCluster, name: str = "wire") -> dict[str, Any]:
 
 
 @pytest.fixture
+@built_once
 def cluster() -> FakeCluster:
     """n1 is in the network, n2 is not yet."""
-    made = cluster_with()
+    made = default_cluster()
     made.apply(in_network("n1", "192.0.2.1"), node("n2", "192.0.2.2"), network(), vlan("office", 10))
     made.apply("{apiVersion: v1, kind: Namespace, metadata: {name: wire}}")
     return made

@@ -8,14 +8,15 @@ from ovnloom.cli.trace.comparison import ComparedResult
 from ovnloom.cli.trace.flows import Answer
 from ovnloom.cli.trace.live import TraceResult
 from ovnloom.cli.trace.walk import Verdict
-from ovnloom.sdk.testing import FakeCluster, cluster_with, pod
+from ovnloom.sdk.testing import FakeCluster, pod
 from tests.cli.test_trace import traced, tracer
+from tests.copies import default_cluster
 from tests.plugins.underlay.objects import in_network, network, subnet, vlan
 
 
 @pytest.fixture(scope="module")
 def cluster() -> FakeCluster:
-    made = cluster_with()
+    made = default_cluster()
     made.apply(in_network("n1", "192.0.2.1"), in_network("n2", "192.0.2.2"), network(), vlan("office", 10))
     made.apply(subnet(), subnet("both", "10.71.0.0/24", u2oInterconnection=True), subnet("routed", "10.72.0.0/24", logicalGateway=True))
     made.apply(pod("a", "wire"), pod("near", "wire"), pod("far", "wire", node="n2"), pod("b", "both"), pod("c", "routed"), pod("overlay"))

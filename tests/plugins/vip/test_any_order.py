@@ -5,13 +5,15 @@ from __future__ import annotations
 from collections import Counter
 from typing import Any
 
-from hypothesis import given, seed, settings
+from hypothesis import given, seed
 from hypothesis import strategies as st
 
 from ovnloom.plugins.vip.model import AAPS, VIP, VIPS
 from ovnloom.sdk import IPS, PODS
 from ovnloom.sdk.names import IP_ADDRESS, IP_POOL
-from ovnloom.sdk.testing import FakeCluster, cluster_with, pod
+from ovnloom.sdk.testing import FakeCluster, pod
+from tests.copies import default_cluster
+from tests.generated import examples
 
 ADDRESSES = st.sampled_from([f"10.16.0.{last}" for last in range(2, 9)])
 NOTES = st.sampled_from([{}, {}, {IP_POOL: "p"}, {AAPS: "v"}, {VIP: "v"}, {VIP: "w"}, {IP_ADDRESS: "10.16.0.4"}])
@@ -45,10 +47,10 @@ def play(cluster: FakeCluster, step: Any) -> None:
 
 
 @seed(1)
-@settings(max_examples=40, deadline=None)
+@examples(10, full=40)
 @given(st.lists(STEPS, max_size=14))
 def test_a_new_controller_changes_nothing(steps: list[Any]) -> None:
-    cluster = cluster_with()
+    cluster = default_cluster()
     for step in steps:
         play(cluster, step)
     assert not [failure for failure in cluster.failures if failure.reason == "PluginFailed"]

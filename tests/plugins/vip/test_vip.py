@@ -10,7 +10,8 @@ import pytest
 from ovnloom.plugins.vip.model import AAPS, PORT_VIPS, VIP, VIPS
 from ovnloom.sdk import IPS, NAMESPACES, PODS, SUBNETS
 from ovnloom.sdk.names import ALLOW_ANY_SENDER, IP_ADDRESS, NETWORKS, OWN_ADDRESSES_ONLY
-from ovnloom.sdk.testing import FakeCluster, cluster_with, node, pod
+from ovnloom.sdk.testing import FakeCluster, node, pod
+from tests.copies import built_once, default_cluster
 from tests.core.ipam.test_audit import audit
 from tests.plugins.subnet.test_attachments import network
 
@@ -44,8 +45,9 @@ def told(cluster: FakeCluster, name: str) -> str:
 
 
 @pytest.fixture
+@built_once
 def cluster() -> FakeCluster:
-    made = cluster_with()
+    made = default_cluster()
     made.apply("{apiVersion: v1, kind: Namespace, metadata: {name: shop}}")
     return made
 
@@ -310,7 +312,7 @@ def test_the_audit_finds_nothing_wrong_with_addresses_that_are_kept_or_lent(clus
 
 
 def test_a_vip_whose_change_was_refused_keeps_its_address_over_a_restart() -> None:
-    cluster = cluster_with()
+    cluster = default_cluster()
     cluster.apply(vip(namespace=""), vip("other", namespace="", v4ip="10.16.0.101"))
     cluster.apply(vip(namespace="", v4ip="10.16.0.101"), vip("rival", namespace=""))
     restarted = cluster.restarted()

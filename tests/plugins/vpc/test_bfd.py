@@ -4,15 +4,17 @@ from __future__ import annotations
 
 import pytest
 
-from ovnloom.sdk.testing import FakeCluster, cluster_with
+from ovnloom.sdk.testing import FakeCluster
+from tests.copies import built_once, default_cluster
 from tests.plugins.vpc.objects import gateway, manifest, message, physical, status
 
 PORT = "rose-external"
 
 
 @pytest.fixture
+@built_once
 def cluster() -> FakeCluster:
-    made = cluster_with()
+    made = default_cluster()
     made.apply(gateway(1), gateway(2), *physical(gateway="10.5.204.254", excludeIps=["10.5.204.2..10.5.204.100"]))
     made.apply(manifest("Subnet", "rose-1", vpc="rose", cidrBlock="10.67.0.0/24"))
     return made

@@ -7,14 +7,18 @@ from types import FrameType
 import pytest
 
 from ovnloom.sdk import PODS, VPCS, Key
-from ovnloom.sdk.testing import FakeCluster, cluster_with, pod
+from ovnloom.sdk.testing import FakeCluster, pod
+from tests.copies import default_cluster
 from tests.plugins.test_linear_cost import SORTING, Calls
 from tests.plugins.vpc.objects import manifest, message
+from tests.thorough import FULL
+
+OTHER_VPCS = 200 if FULL else SORTING + 20  # one call for each is more than SORTING
 
 
 def cost_of_peers(east: str, subnets: int) -> int:
     """Two peered Vpcs get that many Subnets each, with a route table and a route to the peer for each Subnet."""
-    cluster, sides = cluster_with(), ((east, "west", 1, 2), ("west", east, 2, 1))
+    cluster, sides = default_cluster(), ((east, "west", 1, 2), ("west", east, 2, 1))
     with Calls() as calls:
         for name, peer, local, remote in sides:
             routes = [{"cidr": f"10.6{remote}.{n}.0/24", "nextHopIP": f"169.254.0.{remote}", "routeTable": f"t{n}"} for n in range(subnets)]
@@ -52,22 +56,22 @@ def cost_of_a_pod(cluster: FakeCluster, name: str) -> int:
 
 
 def test_other_vpcs_cost_pods_of_the_default_vpc_nothing() -> None:
-    cluster = cluster_with()
+    cluster = default_cluster()
     cluster.apply(pod("running"), manifest("Vpc", "first"), manifest("Subnet", "first-1", vpc="first", cidrBlock="10.70.0.0/24"))
     before = max(cost_of_a_pod(cluster, name) for name in ("a", "b"))
-    for number in range(200):
+    for number in range(OTHER_VPCS):
         cluster.put(manifest("Vpc", f"v{number}"))
         cluster.put(manifest("Subnet", f"s{number}", vpc=f"v{number}", cidrBlock="10.70.0.0/24"))
     rendered = []
     while cluster.engine.busy:
         rendered += cluster.step().rendered
     cluster.settle()
-    assert len(cluster.rows("Logical_Router")) == 202 and not [key for key in rendered if key.resource == PODS.resource]
+    assert len(cluster.rows("Logical_Router")) == OTHER_VPCS + 2 and not [key for key in rendered if key.resource == PODS.resource]
     assert cost_of_a_pod(cluster, "c") <= before + SORTING
 
 
 def test_a_small_vpc_costs_the_same_however_many_subnets_its_peer_has() -> None:
-    cluster = cluster_with()
+    cluster = default_cluster()
     for name, peer, number in (("spoke", "hub", 1), ("hub", "spoke", 2)):
         cluster.apply(manifest("Vpc", name, vpcPeerings=[{"remoteVpc": peer, "localConnectIP": f"169.254.0.{number}/30"}]))
     cluster.apply(manifest("Subnet", "spoke-1", vpc="spoke", cidrBlock="10.60.0.0/24"))

@@ -5,7 +5,8 @@ from __future__ import annotations
 from ovnloom.plugins.vpc.model import PROVIDER_NETWORKS
 from ovnloom.sdk import CONFIG_MAPS, IPS, SUBNETS
 from ovnloom.sdk.names import report_key
-from ovnloom.sdk.testing import FakeCluster, cluster_with
+from ovnloom.sdk.testing import FakeCluster
+from tests.copies import built_once, default_cluster
 from tests.plugins.vpc.objects import Manifest, gateway, manifest, message, physical, status
 from tests.plugins.vpc.test_external import gateways
 
@@ -17,8 +18,9 @@ def config(**data: str) -> Manifest:
     return {"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": NAME, "namespace": "kube-system"}, "data": keys}
 
 
+@built_once
 def cluster_of(label: str = "false") -> FakeCluster:
-    made = cluster_with()
+    made = default_cluster()
     made.apply(*(gateway(number, label=label) for number in (1, 2, 3)))
     return made
 

@@ -3,12 +3,12 @@
 from __future__ import annotations
 
 from ovnloom.plugins.vpc.model import VPCS
-from ovnloom.sdk.testing import cluster_with
+from tests.copies import default_cluster
 from tests.plugins.vpc.objects import gateway, manifest, physical
 
 
 def test_the_ways_of_a_vpc() -> None:
-    cluster = cluster_with()
+    cluster = default_cluster()
     cluster.apply(gateway(1), gateway(2), *physical(gateway="10.5.204.254"))
     peering = [{"remoteVpc": "west", "localConnectIP": "169.254.0.1/30"}]
     cluster.apply(manifest("Vpc", "lime", enableExternal=True, vpcPeerings=peering))
@@ -27,7 +27,7 @@ def test_the_ways_of_a_vpc() -> None:
 
 
 def test_a_peering_that_does_not_work_is_not_called_one() -> None:
-    cluster = cluster_with()
+    cluster = default_cluster()
     for vpc in ("lime", "red"):
         cluster.apply(manifest("Vpc", vpc), manifest("Subnet", f"{vpc}-net", vpc=vpc, cidrBlock="10.66.0.0/24"))
     peerings = [{"remoteVpc": "red", "localConnectIP": "169.254.0.1/30"}, {"remoteVpc": "west", "localConnectIP": "169.254.0.5/30"}]

@@ -7,7 +7,8 @@ import pytest
 from ovnloom.core.ovn.ops import Update
 from ovnloom.plugins.vpc.model import VPCS
 from ovnloom.sdk import IPS, SUBNETS
-from ovnloom.sdk.testing import FakeCluster, cluster_with
+from ovnloom.sdk.testing import FakeCluster
+from tests.copies import built_once, default_cluster
 from tests.plugins.vpc.objects import Manifest, gateway, manifest, message, physical, status, switch_pod, unplugged
 
 PORT = "lime-external"
@@ -24,8 +25,9 @@ def gateways(cluster: FakeCluster, port: str = PORT) -> list[str]:
 
 
 @pytest.fixture
+@built_once
 def cluster() -> FakeCluster:
-    made = cluster_with()
+    made = default_cluster()
     made.apply(*(gateway(number) for number in (1, 2, 3)), *physical(excludeIps=["10.5.204.2..10.5.204.100"]))
     return made
 
@@ -76,7 +78,7 @@ def test_several_external_subnets(cluster: FakeCluster) -> None:
 
 def test_an_ovn_eip_says_which_address_it_has() -> None:
     """One that Kube-OVN made, or an author who chose it."""
-    cluster = cluster_with()
+    cluster = default_cluster()
     known = {"externalSubnet": "external", "type": "lrp", "v4Ip": "10.5.204.150", "macAddress": "00:00:00:aa:bb:cc"}
     cluster.apply(gateway(1), *physical(), manifest("OvnEip", PORT, **known), lime())
     port = cluster.rows("Logical_Router_Port")[PORT]
@@ -155,7 +157,7 @@ def test_the_only_node_that_is_ready_is_the_only_gateway(cluster: FakeCluster) -
 
 
 def test_without_gateways_it_says_so() -> None:
-    cluster = cluster_with()
+    cluster = default_cluster()
     cluster.apply(*physical(), gateway(1, label="false"), lime())
     assert "no Node has the label ovn.kubernetes.io/external-gw=true" in message(cluster, "lime")
     assert PORT not in cluster.rows("Logical_Router_Port"), "every node would answer for the address"
@@ -188,7 +190,7 @@ def test_an_external_subnet_stays_as_long_as_a_vpc_is_in_it(cluster: FakeCluster
 
 
 def test_a_full_subnet_or_a_taken_address_is_said() -> None:
-    cluster = cluster_with()
+    cluster = default_cluster()
     cluster.apply(gateway(1), *physical(cidr="10.5.204.0/30", gateway="10.5.204.1"), lime())
     assert not message(cluster, "lime")
     cluster.apply(manifest("Vpc", "late", enableExternal=True))

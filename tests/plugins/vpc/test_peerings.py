@@ -9,7 +9,8 @@ import pytest
 
 from ovnloom.plugins.vpc.model import VPCS
 from ovnloom.sdk import SUBNETS
-from ovnloom.sdk.testing import FakeCluster, cluster_with
+from ovnloom.sdk.testing import FakeCluster
+from tests.copies import built_once, default_cluster
 from tests.plugins.vpc.objects import Manifest, manifest, message, status
 
 
@@ -31,8 +32,9 @@ WEST = peer("west", "east", "169.254.0.2/30", ("10.63.1.0/24", "169.254.0.1"))
 
 
 @pytest.fixture
+@built_once
 def cluster() -> FakeCluster:
-    made = cluster_with()
+    made = default_cluster()
     made.apply(manifest("Vpc", "east"), manifest("Vpc", "west"))
     made.apply(manifest("Subnet", "a", vpc="east", cidrBlock="10.63.1.0/24"), manifest("Subnet", "b", vpc="west", cidrBlock="10.63.2.0/24"))
     return made

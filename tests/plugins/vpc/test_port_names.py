@@ -10,7 +10,8 @@ import pytest
 from ovnloom.plugins.nat.model import OVN_EIPS
 from ovnloom.sdk import IPS, SUBNETS
 from ovnloom.sdk.simulation.memory import Database
-from ovnloom.sdk.testing import FakeCluster, cluster_with
+from ovnloom.sdk.testing import FakeCluster
+from tests.copies import built_once, default_cluster
 from tests.plugins.vpc.objects import Manifest, gateway, manifest, message, physical
 
 Connect = Callable[[str, str, int], list[Manifest]]  # the objects that give a Vpc a port to a Subnet or Vpc of this name
@@ -46,8 +47,9 @@ def rebuilt(cluster: FakeCluster) -> FakeCluster:
 
 
 @pytest.fixture
+@built_once
 def cluster() -> FakeCluster:
-    made = cluster_with()
+    made = default_cluster()
     made.apply(gateway(1), *(manifest("Vpc", name) for name in ("a", "a-b", "b-c", "c")))
     return made
 

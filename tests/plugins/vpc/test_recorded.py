@@ -16,7 +16,8 @@ import pytest
 
 from ovnloom.plugins.vpc.model import VPCS
 from ovnloom.sdk import NODES
-from ovnloom.sdk.testing import FakeCluster, cluster_with
+from ovnloom.sdk.testing import FakeCluster
+from tests.copies import default_cluster
 
 FOLDER = Path(__file__).parents[2] / "vectors/scenes"
 OF_GATEWAYS = ("vpc-nat-gateway", "vpc-egress-gateway")  # the tests of their plugins compare these scenes
@@ -92,7 +93,7 @@ def own_facts(cluster: FakeCluster) -> Facts:
 
 @pytest.mark.parametrize("scene", SCENES, ids=lambda path: path.name.partition(".")[0])
 def test_a_scene(scene: Path) -> None:
-    cluster, name = cluster_with(), scene.name.partition(".")[0]
+    cluster, name = default_cluster(), scene.name.partition(".")[0]
     cluster.delete(NODES, "n1")
     kinds = {kind.kind: kind for kind in cluster.plugins.kinds}
     for step in json.loads(gzip.decompress(scene.read_bytes()))["steps"]:

@@ -4,14 +4,14 @@ from __future__ import annotations
 
 from ovnloom.core.ovn.ops import Delete, Insert
 from ovnloom.plugins.vpc.model import UNMANAGED_ROUTER_LABEL
-from ovnloom.sdk.testing import cluster_with
+from tests.copies import default_cluster
 from tests.plugins.vpc.objects import manifest, message, status
 
 ROUTER = "00000000-0000-0000-0000-0000000000aa"
 
 
 def test_its_author_is_told_while_the_router_is_missing() -> None:
-    cluster, vpc = cluster_with(), manifest("Vpc", "neutron-1")
+    cluster, vpc = default_cluster(), manifest("Vpc", "neutron-1")
     vpc["metadata"]["labels"] = {UNMANAGED_ROUTER_LABEL: "true"}
     [warning] = cluster.review(vpc).warnings
     assert "neither creates nor configures the logical router neutron-1" in warning

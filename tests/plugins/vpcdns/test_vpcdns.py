@@ -11,7 +11,8 @@ from ovnloom.plugins.vpcdns.deployment import DEPLOYMENTS
 from ovnloom.plugins.vpcdns.model import SWITCH_LB_RULES, VPC_DNSES
 from ovnloom.sdk import CONFIG_MAPS, PODS, SUBNETS
 from ovnloom.sdk.names import COREFILE, IP_ADDRESS
-from ovnloom.sdk.testing import FakeCluster, cluster_with, pod
+from ovnloom.sdk.testing import FakeCluster, pod
+from tests.copies import default_cluster
 from tests.plugins.service.words import endpoint, members, piece, service, vips
 from tests.plugins.vpc.objects import manifest
 
@@ -41,7 +42,7 @@ def deployment(name: str = "vpc-dns-one", **parts: Any) -> dict[str, Any]:
 
 def with_vpcs(*objects: Any) -> FakeCluster:
     """Vpc ``blue`` with the Subnet ``web`` for Namespace ``shop``, and Vpc ``green``, which is open to all."""
-    cluster = cluster_with()
+    cluster = default_cluster()
     cluster.apply(namespace(SYSTEM), namespace("shop"), service("kube-dns", SYSTEM), manifest("Vpc", "blue"), manifest("Vpc", "green"))
     cluster.apply(manifest("Subnet", "web", vpc="blue", cidrBlock="10.20.0.0/24,fd00:20::/64", namespaces=["shop"]))
     cluster.apply(manifest("Subnet", "open", vpc="green", cidrBlock="10.21.0.0/24"))
