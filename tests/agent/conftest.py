@@ -2,6 +2,7 @@ from __future__ import annotations
 
 import asyncio
 import json
+import threading
 from collections.abc import AsyncIterator, Callable, Iterator, Mapping
 from contextlib import asynccontextmanager, suppress
 from itertools import count
@@ -134,13 +135,18 @@ class Bed:
         host = self.agent.host
         await asyncio.wait_for(host.changes.wait_for(lambda: host.ready or None), PATIENCE)
 
+    async def applied(self) -> None:
+        """Returns when the agent has written all that follows from its caches."""
+        await asyncio.wait_for(self.agent.applied(), PATIENCE)
+
     async def settled(self) -> None:
         """Whatever was to be noticed has been: nothing was written for a while."""
         async with asyncio.timeout(PATIENCE):
             before = None
             while before != self.writes:
                 before = self.writes
-                await asyncio.sleep(0.3)
+                await asyncio.sleep(0.3)  # for notifications of the kernel and the switch
+                await self.agent.host.applied()
 
     async def waits(self, requests: int = 1) -> None:
         """Returns when so many ADDs have found their pod and wait for something."""
@@ -201,6 +207,14 @@ async def running(node: TestNode, patience: float = PATIENCE, config: Config | N
         with suppress(asyncio.CancelledError):
             await workers
         await agent.switch.stop()
+        await _jobs_ended()
+
+
+async def _jobs_ended() -> None:
+    """Waits for the threads of a cancelled agent, which need the event loop to tell their results."""
+    for thread in threading.enumerate():
+        if thread.name == "netns":
+            await asyncio.to_thread(thread.join, PATIENCE)
 
 
 @pytest.fixture

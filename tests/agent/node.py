@@ -30,6 +30,8 @@ from tests.functional.ports import listens
 _CLONE_NEWNET = 0x40000000
 _libc = ctypes.CDLL(None, use_errno=True)
 SCHEMA = "usr/share/openvswitch/vswitch.ovsschema"
+# A change starts a round of revalidation at once. This is the pause between idle rounds in ms, for which ``revalidator/wait`` waits.
+QUICK_REVALIDATION = "other_config:max-revalidator=100"
 
 
 def root_folder() -> Path | None:
@@ -89,6 +91,9 @@ class Node:
     def vsctl(self, *words: str) -> str:
         return self.run("ovs-vsctl", f"--db={self.endpoint}", "-t", "60", *words).strip()
 
+    def appctl(self, *words: str) -> str:
+        return self.run("ovs-appctl", "-T", "60", "-t", f"{self.home}/vswitchd.ctl", *words)
+
     def start_database(self) -> None:
         database = self.home / "conf.db"
         if not database.exists():
@@ -101,7 +106,7 @@ class Node:
         self.spawn("ovs-vswitchd", "ovs-vswitchd", f"--unixctl={self.home}/vswitchd.ctl", self.endpoint)
         ids = {"system-id": "chassis-1", "ovn-encap-ip": "192.0.2.1", "ovn-encap-type": "geneve"}
         ids["ovn-bridge-datapath-type"] = self.datapath
-        self.vsctl("set", "Open_vSwitch", ".", *(f"external_ids:{key}={value}" for key, value in ids.items()))
+        self.vsctl("set", "Open_vSwitch", ".", QUICK_REVALIDATION, *(f"external_ids:{key}={value}" for key, value in ids.items()))
         self.vsctl("--may-exist", "add-br", "br-int", "--", "set", "Bridge", "br-int", f"datapath_type={self.datapath}", "fail_mode=secure")
 
     def stop(self, name: str) -> None:

@@ -29,6 +29,7 @@ from ovnloom.sdk.node import HostState, NodeContext, NodeWorker, OvsQos, Sysctl
 from tests.agent.conftest import PATIENCE, Bed, running
 from tests.agent.node import Node, pod_namespace, sh
 from tests.agent.test_on_a_node import PORT, eventually
+from tests.functional.probes import IN_A_ROW, wait_for_revalidation
 
 pytestmark = pytest.mark.node
 
@@ -193,12 +194,10 @@ async def test_a_mirrored_pods_packets_are_seen_on_the_node(pair: Pair) -> None:
         await eventually(lambda: {(6, 5), (5, 6)} <= set(seen()), "request and answer")
     pair.bed.pod()
     await eventually(lambda: pair.bed.node.vsctl("get", "Mirror", "m0", "select_dst_port") == "[]", "no mirror any more")
-    for _ in range(50):  # the switch itself is a little later, and learns anew who is where
-        async with captured("mirror0") as seen:
-            await exchange(pair)
-            if not seen():
-                return
-    pytest.fail("the pod is still mirrored")
+    await switch_follows(pair)
+    async with captured("mirror0") as seen:
+        await exchange(pair)
+        assert not seen(), "the pod is still mirrored"
 
 
 async def test_every_port_can_be_mirrored(pair: Pair) -> None:
@@ -211,12 +210,18 @@ async def test_every_port_can_be_mirrored(pair: Pair) -> None:
         await eventually(lambda: {(6, 5), (5, 6)} <= set(seen()), "request and answer")
 
 
+async def switch_follows(pair: Pair) -> None:
+    """Returns when the datapath does what the switch's database says."""
+    node = pair.bed.node
+    await asyncio.to_thread(node.vsctl, "set", "Open_vSwitch", ".", f"external_ids:asked={time.monotonic()}")  # it waits for the switch
+    await asyncio.to_thread(wait_for_revalidation, node.appctl)
+
+
 async def exchange(pair: Pair) -> None:
-    """A datagram from the second pod to the first, and one back. Nobody promises that the first one arrives."""
-    async with asyncio.timeout(PATIENCE):
-        while True:
-            with suppress(TimeoutError):
-                return await _exchange(pair)
+    """Sends several datagrams from the second pod to the first, and their answers. None may be lost."""
+    await switch_follows(pair)
+    for _ in range(IN_A_ROW):
+        await _exchange(pair)
 
 
 async def _exchange(pair: Pair) -> None:
@@ -232,7 +237,7 @@ async def _exchange(pair: Pair) -> None:
 def datagrams(address: str) -> socket.socket:
     made = socket.socket(socket.AF_INET, socket.SOCK_DGRAM)
     made.bind((address, 0))
-    made.settimeout(5)
+    made.settimeout(PATIENCE)
     return made
 
 

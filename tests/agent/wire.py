@@ -15,6 +15,7 @@ from typing import TypeVar
 from ovnloom.sdk.internal.kernel import netns
 from ovnloom.sdk.internal.kernel.settings import set_checksum
 from tests.agent.node import pod_namespace, sh
+from tests.functional.probes import IN_A_ROW, PATIENCE
 
 T = TypeVar("T")
 
@@ -53,14 +54,14 @@ class Wire:
         self.router("link", "set", "eth0", "down")
 
     def reaches_node(self, address: str = NODE) -> bool:
-        """Whether a new connection from outside arrives: the node refuses it, because nobody listens."""
+        """Whether several new connections from outside arrive: the node refuses them, because nobody listens."""
 
         def connect() -> bool:
             with socket.socket(socket.AF_INET6 if ":" in address else socket.AF_INET) as client:
-                client.settimeout(2)
+                client.settimeout(PATIENCE)
                 return client.connect_ex((address, 9)) == 111
 
-        return self.there(connect)
+        return all(self.there(connect) for _ in range(IN_A_ROW))
 
     @contextmanager
     def api(self) -> Iterator[None]:

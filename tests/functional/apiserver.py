@@ -7,6 +7,7 @@ skip with the reason; with ``CI_NO_SKIP=1`` they fail.
 from __future__ import annotations
 
 import base64
+import functools
 import io
 import json
 import os
@@ -46,10 +47,16 @@ UNUSED_ADMISSION = ("ServiceAccount", "DefaultStorageClass", "PersistentVolumeCl
 GO_ENVIRONMENT = {"GOGC": GOGC, "GOMAXPROCS": "1"}  # further threads would spend their time looking for work
 
 
+@functools.cache
+def _all_crds() -> str:
+    """Returns them as JSON, which is read a hundred times as fast as YAML."""
+    text = (Path(__file__).parents[2] / "deploy/chart/templates/crds.yaml").read_text().partition("{{-")[0]
+    return json.dumps(list(yaml.safe_load_all(text)))
+
+
 def crds(*plurals: str) -> list[dict[str, Any]]:
     """The CustomResourceDefinitions that the chart installs, or those called so."""
-    text = (Path(__file__).parents[2] / "deploy/chart/templates/crds.yaml").read_text().partition("{{-")[0]
-    return [crd for crd in yaml.safe_load_all(text) if not plurals or crd["spec"]["names"]["plural"] in plurals]
+    return [crd for crd in json.loads(_all_crds()) if not plurals or crd["spec"]["names"]["plural"] in plurals]
 
 
 def binary(name: str) -> Path | None:
@@ -71,6 +78,7 @@ class ApiServer:
         self._processes: dict[str, subprocess.Popen[bytes]] = {}
         self._local = threading.local()
         self.url = f"https://127.0.0.1:{self._ports['api']}"
+        self.address = ("127.0.0.1", self._ports["api"])
         self.kubeconfig = home / "kubeconfig"
 
     def up(self) -> None:
@@ -211,7 +219,7 @@ class ApiServer:
         headers = self._ask(verb, path, body, "application/json")[1]
         return [line.partition('"')[2].rstrip('"') for line in headers.get_all("Warning") or ()]
 
-    def _ask(self, verb: str, path: str, body: Any, content_type: str, attempts: int = 10) -> tuple[bytes, Message]:
+    def _ask(self, verb: str, path: str, body: Any, content_type: str, attempts: int = 300) -> tuple[bytes, Message]:
         """Each thread keeps its connection, because a new one costs the server more than most requests."""
         process, now = self._processes.get("kube-apiserver"), time.monotonic()
         former, connection, used = getattr(self._local, "connection", (None, None, 0.0))
@@ -225,7 +233,7 @@ class ApiServer:
         content = answer.read()
         self._local.connection = (process, connection, now)
         if answer.status == HTTPStatus.TOO_MANY_REQUESTS and attempts > 1:  # a server that has just started fills its caches
-            time.sleep(float(answer.headers.get("Retry-After", 1)))
+            time.sleep(0.1)
             return self._ask(verb, path, body, content_type, attempts - 1)
         if answer.status >= 400:
             raise urllib.error.HTTPError(self.url + path, answer.status, answer.reason, answer.headers, io.BytesIO(content))

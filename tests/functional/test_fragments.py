@@ -15,7 +15,8 @@ from ovnloom.sdk.names import IP_ADDRESS, LOGICAL_SWITCH
 from ovnloom.sdk.testing import pod
 from tests.agent.conftest import Bed, a_node, bed
 from tests.functional.gateway.live import PORT, live_cluster
-from tests.functional.nat.test_ways import Site, address, forward, outside, site
+from tests.functional.nat.test_ways import Site, address, are_unanswered, forward, outside, resolve_next_hops, site
+from tests.functional.probes import IN_A_ROW, PATIENCE
 from tests.plugins.acl.words import network_policy
 from tests.plugins.service.words import endpoint, piece, service
 from tests.plugins.underlay.objects import manifest
@@ -50,16 +51,18 @@ async def start(site: Site, name: str, subnet: str, prefix: int, host: int, *por
         site.stack.callback(loop.remove_reader, server)
 
 
-async def echoed(site: Site, client: str, target: str, port: int, tries: int = 6) -> bool:
-    """Twice in a row, so for a new connection and for a known one."""
-    flow, loop, count = await site.flow(client, target, port), asyncio.get_running_loop(), 0
-    for _ in range(tries):
-        with suppress(TimeoutError, OSError):
+async def echoed(site: Site, client: str, target: str, port: int) -> bool:
+    """Says whether several new flows each get two datagrams back: the first of a connection, and one of a known connection."""
+    loop = asyncio.get_running_loop()
+    for _ in range(IN_A_ROW):
+        flow = await site.flow(client, target, port)
+        for _ in range(2):
             flow.send(DATAGRAM)
-            count += await asyncio.wait_for(loop.sock_recv(flow, 1 << 16), 0.5) == DATAGRAM
-        if count == 2:
-            return True
-    return False
+            try:
+                assert await asyncio.wait_for(loop.sock_recv(flow, 1 << 16), PATIENCE) == DATAGRAM
+            except OSError:
+                return False
+    return True
 
 
 async def unanswered(site: Site, client: str, targets: tuple[str, ...], port: int) -> list[str]:
@@ -85,6 +88,10 @@ async def test_forwarded_ports(site: Site) -> None:
         manifest("OvnSnatRule", "routed", ovnEip="routed", vpcSubnet="inside"),
     )
     assert not live.ovn.world.failures
+    for place in rules.values():
+        await resolve_next_hops(site, "far", outside(*place), 500)
+    await resolve_next_hops(site, "rerouted", outside(*rules["routed"]), 500)
+    await resolve_next_hops(site, "routed", outside(*rules["default"]), 500)
     assert {name: await unanswered(site, "far", outside(*place), 500) for name, place in rules.items()} == {name: [] for name in rules}
     assert not await unanswered(site, "rerouted", outside(*rules["routed"]), 500)
     assert not await unanswered(site, "routed", outside(*rules["default"]), 500)
@@ -119,5 +126,6 @@ async def test_services_and_policies(bed: Bed) -> None:
             assert not await unanswered(site, "client", vips, 53), direction
             assert not await unanswered(site, "server", vips, 53), direction
             site.heard.clear()
-            refused = [echoed(site, "client", one, port, 2) for targets, port in ((server, closed), (vips, 54)) for one in targets]
-            assert not any(await asyncio.gather(*refused)) and not site.heard, direction
+            refused = [await site.flow("client", one, closed) for one in server]
+            refused += [await site.flow("client", one, 54) for one in vips]
+            assert await are_unanswered(*refused, datagram=DATAGRAM) and not site.heard, direction

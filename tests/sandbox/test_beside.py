@@ -12,7 +12,7 @@ from ovnloom.sandbox import bed, install, network, teardown
 from ovnloom.sandbox.paths import Cache
 from ovnloom.sandbox.plan import BadPlan, Options, make_plan
 from tests.agent.node import need_node
-from tests.functional.interconnect.clusters import reaches
+from tests.functional.vpc.site import wait_for_answers
 
 
 @pytest.mark.node
@@ -25,7 +25,7 @@ def test_nodes_of_both_beds_reach_each_other(tmp_path: Path) -> None:
             network.make_lan(plan)
             network.make_nics(plan, "node1")
         for address in ("172.31.0.1", "fd00:172:31::1", "172.30.0.1"):
-            assert any(reaches(second.space("node1"), address) for _ in range(20)), address
+            wait_for_answers(second.space("node1"), address, f"way to {address}")
     finally:
         for space in (*teardown.our_spaces(second), *teardown.our_spaces(first)):
             teardown.end_space(space)

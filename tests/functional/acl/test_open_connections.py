@@ -14,7 +14,7 @@ from ovnloom.plugins.acl.security_group import GROUPS_ANNOTATION
 from ovnloom.sdk.testing import pod
 from tests.agent.conftest import Bed, a_node, bed
 from tests.functional.gateway.live import live_cluster
-from tests.functional.nat.test_ways import Site, answer_to
+from tests.functional.nat.test_ways import Site, answer_to, are_unanswered
 from tests.plugins.underlay.objects import manifest
 
 __all__ = ["a_node", "bed"]
@@ -43,13 +43,11 @@ async def test_an_open_flow_follows_policies(bed: Bed) -> None:
         flow = await site.flow("client", live.address("web"))
 
         async def is_blocked_by(change: dict[str, Any]) -> bool:
+            await live.settled()
             assert await answer_to(flow)
             await live.apply(change)
-            for _ in range(10):  # the switch revalidates its cache a moment later
-                site.heard.clear()
-                if not await answer_to(flow, tries=4) and not site.heard:
-                    return True
-            return False
+            site.heard.clear()
+            return await are_unanswered(flow) and not site.heard
 
         assert await is_blocked_by(isolation)
         await live.ovn.delete(NETWORK_POLICIES, "default", "d")

@@ -29,6 +29,7 @@ from tests.agent.pod_network import apply
 from tests.functional.acl.tracing import Recorder
 from tests.functional.ovn.conftest import Open
 from tests.functional.ovn_server import Ovn
+from tests.functional.probes import PATIENCE, SILENCE, in_a_row
 from tests.functional.vpc.site import Site, site
 from tests.plugins.egressgateway.objects import BFD, OUTSIDE, TEAM, address, empty, gateway, prepared, start, status, tracer_of
 from tests.plugins.vpc.objects import Manifest, manifest, physical
@@ -71,8 +72,8 @@ def serving(space: str) -> Iterator[None]:
             thread.join()
 
 
-def seen_as(space: str, target: str, seconds: float = 0.5) -> str:
-    """The address that the server at *target* sees; empty if it cannot be reached."""
+def seen_once_as(space: str, target: str, seconds: float = SILENCE) -> str:
+    """Returns the address that the server at *target* sees; empty if it cannot be reached within *seconds*."""
     with new_socket(space, target) as client, suppress(OSError):
         client.settimeout(seconds)
         client.connect((target, PORT))
@@ -80,12 +81,17 @@ def seen_as(space: str, target: str, seconds: float = 0.5) -> str:
     return ""
 
 
+def seen_as(space: str, target: str) -> str:
+    """Returns the address that the server at *target* sees. Fails unless several connections work, and agree."""
+    return in_a_row(partial(seen_once_as, space, target, PATIENCE), target)
+
+
 def seen_in_many(space: str, target: str) -> set[str]:
+    """Returns the addresses of so many connections that some pass each replica. Fails unless all work."""
     seen = set[str]()
     for _ in range(24):
-        seen.add(seen_as(space, target))
-        if "" in seen:
-            break
+        seen.add(seen_once_as(space, target, PATIENCE))
+        assert "" not in seen, f"a connection to {target} has failed"
     return seen
 
 
@@ -225,21 +231,28 @@ async def test_traffic_leaves_by_the_replicas_that_live(ovn: Ovn, connect: Open)
             attempts = [(monotonic(), False)]
 
             def steady() -> bool:
-                attempts.append((monotonic(), seen_as(web, FAR[0], 0.1) == replica))
+                attempts.append((monotonic(), seen_once_as(web, FAR[0], 0.2) == replica))
                 return all(worked for _, worked in attempts[-20:])
 
             await until(steady, f"steady way out after {cause}")
             print(f"connections worked again {attempts[-20][0] - attempts[0][0]:.2f} s after {cause}")
 
-        await until(lambda: status(world)["ready"] and status(world, "six")["ready"], "answer to BFD in both families")
+        def sessions_are_up() -> bool:
+            return all(row["status"] == {"up"} for row in world.rows("BFD").values())
+
+        nodes.introduce()
+        await until(
+            lambda: sessions_are_up() and status(world)["ready"] and status(world, "six")["ready"], "answer to BFD in both families"
+        )
+        nodes.settle()
 
         for index, family in enumerate((4, 6)):
-            await until(lambda: seen_in_many(web, FAR[index]) == {A[index], B[index]}, "SNAT by both replicas")  # noqa: B023
-            await until(lambda: seen_in_many(db, FAR[index]) == {address(world, "db", family)}, "routing by both replicas")  # noqa: B023
+            assert seen_in_many(web, FAR[index]) == {A[index], B[index]}, "SNAT by both replicas"
+            assert seen_in_many(db, FAR[index]) == {address(world, "db", family)}, "routing by both replicas"
         with serving(db), serving(idle):
-            assert seen_as(nodes.outside, address(world, "db"), 10) == ROUTER[0]
-            assert seen_as(web, address(world, "db"), 10) == address(world, "web"), "the Vpc's own traffic stays in it"
-            assert not seen_as(nodes.outside, address(world, "idle")) and not seen_as(idle, FAR[0])
+            assert seen_as(nodes.outside, address(world, "db")) == ROUTER[0]
+            assert seen_as(web, address(world, "db")) == address(world, "web"), "the Vpc's own traffic stays in it"
+            assert not seen_once_as(nodes.outside, address(world, "idle")) and not seen_once_as(idle, FAR[0])
 
         tracer = tracer_of(world, Database(ovn.remote("sb"), before=tuple(ovn.words())))
         for _ in range(4):  # ovn-trace takes any of the next hops
@@ -248,10 +261,10 @@ async def test_traffic_leaves_by_the_replicas_that_live(ovn: Ovn, connect: Open)
             assert comparison.agree and comparison.desired.port == f"a.{TEAM}", report.text(comparison)
 
         world.apply(gateway(**spec, trafficPolicy="Local"))
-        await until(lambda: seen_in_many(web, FAR[0]) == {A[0]}, "way by the replica on the same node")
+        await recorder.write(session)
+        nodes.settle()
+        assert seen_in_many(web, FAR[0]) == {A[0]}, "the way by the replica on the same node"
 
-        sh("ip", "-n", nodes.outside, "link", "set", "wire-c", "down")
-        await until(lambda: not status(world, "six")["ready"], "silence of the replica that has lost its link")
         with connections(db, nodes.outside) as routed:
             sh("ip", "-n", nodes.outside, "link", "set", "wire-a", "down")
             await moves_to(B[0], "its replica lost its link")
@@ -260,7 +273,11 @@ async def test_traffic_leaves_by_the_replicas_that_live(ovn: Ovn, connect: Open)
                 assert server.recv(99) == b"still there", "without SNAT a connection outlives its replica"
         sh("ip", "-n", nodes.outside, "link", "set", "wire-a", "up")
         world.apply(gateway(**spec, trafficPolicy="Cluster"))
-        await until(lambda: seen_in_many(web, FAR[0]) == {A[0], B[0]}, "way by both replicas again")
+        await until(sessions_are_up, "answer to BFD from the replica that has its link again")
+        nodes.settle()
+        assert seen_in_many(web, FAR[0]) == {A[0], B[0]}, "the way by both replicas again"
+        sh("ip", "-n", nodes.outside, "link", "set", "wire-c", "down")
+        await until(lambda: not status(world, "six")["ready"], "silence of the replica that has lost its link")
         nodes.freeze("n2")
         await moves_to(A[0], "the node of a replica died")
 
@@ -302,18 +319,19 @@ async def test_on_a_vlan_a_reply_may_come_back_by_the_other_replica(ovn: Ovn, co
             for server in (nodes.outside, wired):
                 sh("ip", "-n", server, "route", "add", block, "via", hop)
         spaces = {name: attach(nodes, world, name) for name in ("web", "db")}
-        ovn.nbctl("--timeout=60", "--wait=hv", "sync")
+        nodes.introduce()
+        nodes.settle()
         with serving(spaces["web"]), serving(spaces["db"]), serving(wired):
             for name, space in spaces.items():
                 for index, family in enumerate((4, 6)):
-                    assert seen_as(space, FAR[index], 20) == address(world, name, family)
-                    assert seen_as(space, WIRED[index], 20) == address(world, name, family)
-                    assert seen_as(nodes.outside, address(world, name, family), 20) == ROUTER[index]
-            assert not seen_as(spaces["web"], address(world, "db")), "the NetworkPolicy is in force"
+                    assert seen_as(space, FAR[index]) == address(world, name, family)
+                    assert seen_as(space, WIRED[index]) == address(world, name, family)
+                    assert seen_as(nodes.outside, address(world, name, family)) == ROUTER[index]
+            assert not seen_once_as(spaces["web"], address(world, "db")), "the NetworkPolicy is in force"
 
         world.apply({**routed, "spec": {**routed["spec"], "trafficPolicy": "Cluster"}})
         await recorder.write(session)
-        ovn.nbctl("--timeout=60", "--wait=hv", "sync")
+        nodes.settle()
         tracer = tracer_of(world, Database(ovn.remote("sb"), before=tuple(ovn.words())))
         followed = set[str]()
         for dp_hash in range(1, 5):
@@ -337,7 +355,7 @@ async def test_on_a_vlan_a_reply_may_come_back_by_the_other_replica(ovn: Ovn, co
                 await recorder.write(session)
                 for name, path in replicas.items():
                     apply(path, world.pod_network(EgressGatewayAgent, name, TEAM))
-                ovn.nbctl("--timeout=60", "--wait=hv", "sync")
+                nodes.settle()
                 sender.sendto(b"?", (FAR[0], PORT))
                 _, source = host.recvfrom(9)
                 host.sendto(b"!", source)

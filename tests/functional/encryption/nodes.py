@@ -32,6 +32,8 @@ from tests.agent.node import Node, in_namespace, pod_namespace, root_folder, sh,
 from tests.functional.apiserver import ApiServer
 from tests.functional.ovn_server import mounted
 from tests.functional.ports import listens
+from tests.functional.probes import IN_A_ROW, PATIENCE, SILENCE
+from tests.functional.relay import present_namespace, relaying
 from tests.plugins.encryption.authority import certify, make_authority
 
 T = TypeVar("T")
@@ -87,7 +89,8 @@ class Machine:
         stack.callback(self.node.close)
         stack.callback(self.stop_wireguard)
         certify(site.home, self.home, self.chassis)
-        stack.enter_context(running(self._relay_api))
+        listener = stack.enter_context(inside(self.namespace, lambda: socket.create_server(site.api.address)))
+        stack.enter_context(relaying(listener, stack.enter_context(present_namespace())))
         self.node.start_database()
 
     @property
@@ -96,23 +99,6 @@ class Machine:
 
     def sh(self, command: str) -> str:
         return sh(*self.enter, "sh", "-ec", command)
-
-    def _relay_api(self, stop: threading.Event) -> None:
-        """The API server listens on the loopback device of another namespace."""
-        server = ("127.0.0.1", int(self.site.api.url.rpartition(":")[2]))
-        ends: dict[socket.socket, socket.socket] = {}
-        with inside(self.namespace, lambda: socket.create_server(server)) as listener:
-            while not stop.is_set():
-                for ready in select.select([listener, *ends], [], [], 0.2)[0]:
-                    if ready is listener:
-                        near, far = listener.accept()[0], socket.create_connection(server)
-                        ends |= {near: far, far: near}
-                    elif ready in ends and not _passed_on(ready, ends[ready]):
-                        far = ends.pop(ready)
-                        ends.pop(far).close()
-                        far.close()
-        for end in ends:
-            end.close()
 
     def start_switch(self) -> None:
         site, prefix = self.site, "64 nodad" if self.site.version == 6 else "24"
@@ -227,14 +213,6 @@ class Machine:
         return listed + json.dumps(self.metadata.get("annotations")) + self.label + " ".join(path.name for path in self.home.glob("*/"))
 
 
-def _passed_on(source: socket.socket, target: socket.socket) -> bool:
-    with suppress(OSError):
-        if data := source.recv(1 << 16):
-            target.sendall(data)
-            return True
-    return False
-
-
 class Site:
     def __init__(self, api: ApiServer, stack: ExitStack, datapath: str, tunnel: str, version: int) -> None:
         self.api, self.datapath, self.tunnel, self.version = api, datapath, tunnel, version
@@ -251,7 +229,7 @@ class Site:
             api.request("POST", "/api/v1/nodes", {"metadata": {"name": machine.name, "annotations": annotations}})
             stack.callback(api.request, "DELETE", f"/api/v1/nodes?fieldSelector=metadata.name%3D{machine.name}")
             machine.start_switch()
-        wait(self.pods_talk, "Pods on two nodes")
+        self.wait_for_pods("the start of both nodes")
 
     @property
     def without_switch(self) -> bool:
@@ -278,16 +256,22 @@ class Site:
             one.bind(("", port))
         return made
 
-    def heard(self, size: int = 100) -> list[bool]:
-        """Whether each Pod gets a packet of *size* bytes from the other."""
+    def heard(self, size: int = 100, seconds: float = SILENCE) -> list[bool]:
+        """Whether each Pod gets a packet of *size* bytes from the other within *seconds*."""
         with ExitStack() as stack:
             sockets = self._sockets(stack, PORT)
             for machine, one in zip(self.machines, sockets, strict=True):
                 one.sendto(MARKER.ljust(size - 28), (machine.other.pod_address, PORT))
-            return [bool(select.select([one], [], [], 1)[0]) for one in sockets]
+            return [bool(select.select([one], [], [], seconds)[0]) for one in sockets]
 
     def pods_talk(self, size: int = 100) -> bool:
-        return all(self.heard(size))
+        """Says whether several packets in a row arrive both ways."""
+        return all(all(self.heard(size, PATIENCE)) for _ in range(IN_A_ROW))
+
+    def wait_for_pods(self, what: str) -> None:
+        """Waits for *what*, a change that has no signal, by sending packets. Demands that none is lost after that."""
+        wait(lambda: all(self.heard()), what)
+        assert self.pods_talk(), f"a packet is lost after {what}"
 
     @contextmanager
     def lossless(self) -> Iterator[None]:
@@ -303,7 +287,7 @@ class Site:
 
             with running(send):
                 yield
-            while len(received) < 2 * len(sent) and (ready := select.select(sockets, [], [], 3)[0]):
+            while len(received) < 2 * len(sent) and (ready := select.select(sockets, [], [], PATIENCE)[0]):
                 received |= {(sockets.index(one), one.recv(100)) for one in ready}
             lost = [(f"to n{end + 1}", packet.removeprefix(MARKER)) for packet in sent for end in (0, 1) if (end, packet) not in received]
             logs = "\n".join(machine.log[-2000:] for machine in self.machines)

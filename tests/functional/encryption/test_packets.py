@@ -10,7 +10,7 @@ import pytest
 
 from ovnloom.plugins.encryption.model import ROTATE_KEY
 from ovnloom.sdk.names import POD_MTU
-from tests.agent.node import need_node, wait
+from tests.agent.node import need_node
 from tests.functional.apiserver import ApiServer, crds, running
 from tests.functional.encryption.nodes import MARKER, Site
 from tests.thorough import FULL
@@ -118,16 +118,16 @@ if FULL:
             assert site.heard() == [False, False] and first.label == "failed", "strict, also while there is no WireGuard"
             for machine in site.machines:
                 machine.start_wireguard()
-            wait(site.pods_talk, "encryption")
+            site.wait_for_pods("encryption")
 
             first.stop_wireguard()
             assert site.heard() == [False, False]
             first.start_wireguard()
-            wait(site.pods_talk, "the devices to get their keys again")
+            site.wait_for_pods("the devices to get their keys again")
 
             first.sh("nft flush ruleset; ip route flush table 61020 || :")
             first.wait(lambda: "ovnloom-encryption" in first.sh("nft list tables"), "its tables")
-            wait(site.pods_talk, "the repair")
+            site.wait_for_pods("the repair")
 
             with site.lossless():  # a peer whose agent is down keeps the old key alive
                 second.stop_agent()

@@ -3,8 +3,9 @@
 from __future__ import annotations
 
 import asyncio
+import errno
 import socket
-from collections.abc import AsyncIterator
+from collections.abc import AsyncIterator, Iterator
 from contextlib import ExitStack, asynccontextmanager, contextmanager, suppress
 from functools import partial
 from itertools import count
@@ -22,11 +23,14 @@ from ovnloom.sdk.simulation.dry_run import plain
 from ovnloom.sdk.testing import node
 from tests.agent.conftest import Bed
 from tests.agent.node import pod_namespace, sh
+from tests.functional.probes import IN_A_ROW, PATIENCE, SILENCE, awaited_in_a_row, wait_for_revalidation
 from tests.functional.qos.test_packets import Databases
 from tests.functional.service.bridge import Bridge
 
 PORT = 4000
-IP_MTU_DISCOVER, IP_PMTUDISC_INTERFACE = 10, 4  # linux/in.h
+IP_MTU_DISCOVER, IP_PMTUDISC_INTERFACE, IP_RECVERR = 10, 4, 11  # linux/in.h
+IPV6_RECVERR = 25  # linux/in6.h
+NARROW_LINKS = 2  # on a path, at most
 NODE = ""  # where a pod's namespace may be named: the node itself
 NODE_IPS = ("192.0.2.2", "2001:db8::2")
 OUTSIDE = ("192.0.2.9", "2001:db8::9")
@@ -41,6 +45,7 @@ class LiveCluster:
         self.bed, self.ovn, self.outside, self._stack = bed, ovn, outside, stack
         self.spaces: dict[str, str] = {}  # of pods
         self.results: dict[str, Any] = {}  # of their ADD
+        self._revalidates = True
 
     async def apply(self, *manifests: Any) -> None:
         """Pods start. Returns when node and switch are as the objects say."""
@@ -57,8 +62,26 @@ class LiveCluster:
         for pod in world.caches[PODS.resource].all():
             if pod.metadata.name not in self.spaces:
                 await self._start(pod.metadata.name, pod.metadata.uid)
-        await self.bed.settled()
-        self.ovn.ovn.nbctl("--wait=hv", "sync")
+        await self.settled()
+
+    async def settled(self) -> None:
+        """Returns when the agent, ovn-controller and the datapath have followed all changes."""
+        await self.bed.applied()
+        for _ in range(2):  # ovn-controller may have claimed a port, whose flows come with its next pass
+            await asyncio.to_thread(self.ovn.ovn.nbctl, "--wait=hv", "sync")
+        if self._revalidates:
+            await asyncio.to_thread(wait_for_revalidation, self.bed.node.appctl)
+
+    @contextmanager
+    def busy_switch(self) -> Iterator[None]:
+        """Keeps the flows that the switch has cached as they are, until the block ends."""
+        self.bed.node.appctl("revalidator/pause")
+        self._revalidates = False
+        try:
+            yield
+        finally:
+            self._revalidates = True
+            self.bed.node.appctl("revalidator/resume")
 
     async def _start(self, name: str, uid: str) -> None:
         path = self._stack.enter_context(pod_namespace(f"{self.bed.node.home.name}-{name}"))
@@ -140,29 +163,79 @@ async def ask(
     source: str = "",
     own_port: int = 0,
     size: int = 1,
-    tries: int = 10,
+    tries: int = 0,
     heeds_icmp: bool = True,
 ) -> str:
-    """Sends datagrams of *size* bytes from the namespace *path* to *target* until one is answered.
+    """Sends datagrams of *size* bytes from the namespace *path* to *target*, each from a new socket. Returns the address that *target* saw.
 
-    Without *heeds_icmp* they leave in one piece each, which others may take apart (ip(7), ``IP_PMTUDISC_INTERFACE``). Returns the address
-    that *target* saw; empty: no answer.
+    Fails unless all are answered alike. Only the first ones may be lost, if ICMP says that they are too large. Without *heeds_icmp* they
+    leave in one piece each, which others may take apart (ip(7), ``IP_PMTUDISC_INTERFACE``).
+
+    *tries* is for a change that has no signal: up to so many probes wait for it, and the result is empty if one is lost after that.
     """
-    loop, family = asyncio.get_running_loop(), 6 if ":" in target else 4
+    narrow_links = NARROW_LINKS
+
+    async def probe() -> str:
+        nonlocal narrow_links
+        with await _client(path, target, own_port, source) as client:
+            if not heeds_icmp:
+                client.setsockopt(socket.IPPROTO_IP, IP_MTU_DISCOVER, IP_PMTUDISC_INTERFACE)
+            try:
+                seen = await _exchange(client, bytes(size), (target, port), PATIENCE)
+            except OSError as error:
+                if error.errno != errno.EMSGSIZE or not narrow_links:
+                    raise
+            else:
+                narrow_links = 0
+                return seen
+        narrow_links -= 1
+        return await probe()
+
+    if not tries:
+        return await awaited_in_a_row(probe, f"{size} bytes to {target} port {port}")
+    for _ in range(tries):
+        if await ask_once(path, target, port=port):
+            with suppress(AssertionError, OSError):
+                return await awaited_in_a_row(probe, target)
+            break
+    return ""
+
+
+async def ask_once(path: str, target: str, *, port: int = PORT, seconds: float = SILENCE) -> str:
+    """Sends one datagram from the namespace *path*. Returns the address that *target* saw; empty: no answer within *seconds*."""
+    with await _client(path, target) as client, suppress(OSError):
+        return await _exchange(client, b"?", (target, port), seconds)
+    return ""
+
+
+async def is_unanswered(path: str, target: str, *, port: int = PORT) -> bool:
+    """Says whether *target* answers none of several datagrams from the namespace *path*."""
+    return not any(await asyncio.gather(*(ask_once(path, target, port=port) for _ in range(IN_A_ROW))))
+
+
+async def _exchange(client: socket.socket, datagram: bytes, target: tuple[str, int], seconds: float) -> str:
+    """Returns the answer; empty: none within *seconds*. Raises ``OSError`` for an ICMP error."""
+    loop = asyncio.get_running_loop()
+    await loop.sock_sendto(client, datagram, target)
+    with suppress(TimeoutError):
+        seen, _ = await asyncio.wait_for(loop.sock_recvfrom(client, 99), seconds)
+        return seen.decode()
+    return ""
+
+
+async def _client(path: str, target: str, port: int = 0, address: str = "") -> socket.socket:
+    """Makes a socket in the namespace *path* that hears of ICMP errors."""
+    family = 6 if ":" in target else 4
     if path == NODE:
-        client = _datagrams(family, own_port, source)
+        client = _datagrams(family, port, address)
     else:
         with netns.opened(path) as space:
-            client = await netns.inside(space, lambda: _datagrams(family, own_port, source))
-    with client:
-        if not heeds_icmp:
-            client.setsockopt(socket.IPPROTO_IP, IP_MTU_DISCOVER, IP_PMTUDISC_INTERFACE)
-        for _ in range(tries):
-            with suppress(TimeoutError, OSError):
-                await loop.sock_sendto(client, bytes(size), (target, port))
-                seen, _ = await asyncio.wait_for(loop.sock_recvfrom(client, 99), 0.5)
-                return str(seen.decode())
-    return ""
+            client = await netns.inside(space, lambda: _datagrams(family, port, address))
+    if family == 6:
+        client.setsockopt(socket.IPPROTO_IPV6, IPV6_RECVERR, 1)
+    else:
+        client.setsockopt(socket.IPPROTO_IP, IP_RECVERR, 1)
+    return client
 
 
 def _datagrams(family: int, port: int, address: str = "") -> socket.socket:

@@ -13,7 +13,7 @@ from ovnloom.plugins.vip.plugin import VipPlugin
 from ovnloom.sdk.testing import pod
 from tests.agent.conftest import Bed, a_node, bed
 from tests.agent.node import sh
-from tests.functional.gateway.live import NODE, NODE_IPS, OUTSIDE, PORT, LiveCluster, ask, listening, live_cluster
+from tests.functional.gateway.live import NODE, NODE_IPS, OUTSIDE, PORT, LiveCluster, ask, is_unanswered, listening, live_cluster
 from tests.plugins.service.words import endpoint, piece, service
 
 __all__ = ["a_node", "bed"]
@@ -54,7 +54,7 @@ async def test_a_private_subnet_asks_and_is_not_asked(live: LiveCluster) -> None
         for family, outside, node in zip((4, 6), OUTSIDE, MASQUERADED, strict=True):
             assert await ask(inner, outside) == node
             assert await ask(inner, live.address("other", family)) == live.address("inner", family)
-            assert not await ask(other, live.address("inner", family), tries=2)
+            assert await is_unanswered(other, live.address("inner", family))
         # and Services, as that of DNS is one
         ends = [piece(endpoint(live.address("other", family)), name=f"web-{family}", ports=UDP_ENDPOINT) for family in (4, 6)]
         await live.apply(service(clusterIPs=list(CLUSTER_IPS), ports=[{"port": 53, "protocol": "UDP"}]), *ends)
@@ -72,7 +72,6 @@ async def test_an_open_udp_flow_follows_nat_outgoing(live: LiveCluster) -> None:
     async with listening(live.outside):
         for spec, sources in ((off, own), (on, MASQUERADED), (on | forward, (own[0], MASQUERADED[1])), (off, own)):
             await live.apply(subnet("web", 23, **spec))
-            await live.bed.agent.host.applied()
             assert tuple([await ask(live.spaces["one"], host, own_port=5000) for host in OUTSIDE]) == sources, spec
 
 

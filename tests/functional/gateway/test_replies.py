@@ -4,6 +4,8 @@ from __future__ import annotations
 
 import socket
 from contextlib import ExitStack, suppress
+from functools import partial
+from itertools import product
 
 import pytest
 
@@ -16,6 +18,7 @@ from tests.functional.acl.tracing import Recorder
 from tests.functional.egressgateway.test_packets import PORT, attach, attach_on_vlan, new_socket, seen_as, serving
 from tests.functional.ovn.conftest import Open
 from tests.functional.ovn_server import Ovn
+from tests.functional.probes import PATIENCE, in_a_row
 from tests.functional.vpc.site import Site, answers, site
 from tests.plugins.egressgateway import objects as egress
 from tests.plugins.egressgateway.objects import TEAM
@@ -43,15 +46,14 @@ def external(number: int) -> tuple[str, str]:
 def echoed(client_space: str, target: str, server_space: str, size: int) -> bool:
     """Whether a datagram to *target* is answered from there with one of *size* bytes."""
     with new_socket(client_space, target, socket.SOCK_DGRAM) as client, new_socket(server_space, target, socket.SOCK_DGRAM) as server:
-        client.settimeout(1)
-        server.settimeout(1)
+        client.settimeout(PATIENCE)
+        server.settimeout(PATIENCE)
         server.bind(("", PORT))
         client.connect((target, PORT))
-        for _ in range(5):
-            with suppress(OSError):
-                client.send(b"?")
-                server.sendto(bytes(size), server.recvfrom(9)[1])
-                return len(client.recv(size)) == size
+        with suppress(OSError):
+            client.send(b"?")
+            server.sendto(bytes(size), server.recvfrom(9)[1])
+            return len(client.recv(size)) == size
     return False
 
 
@@ -117,17 +119,19 @@ async def test_one_port_answers_through_a_node_and_a_nat_gateway_while_an_egress
         spaces = {name: attach(nodes, world, name) for name in PODS}
         for router in world.rows("Logical_Router_Port")["ovn-cluster-u2o"]["networks"]:
             sh("ip", "-n", spaces["wired"], "route", "replace", "default", "via", router.partition("/")[0])
-        ovn.nbctl("--timeout=60", "--wait=hv", "sync")
+        nodes.introduce()
+        nodes.settle()
         for space in (client, *spaces.values()):
             stack.enter_context(serving(space))
 
         ways_in = [(NODE, "far"), (addresses("wired"), "wired"), *((external(100 + number), name) for number, name in enumerate(PODS))]
-        for family in (0, 1):
-            for asked, name in ways_in:
-                assert seen_as(client, asked[family], 10) == FAR[family], f"{name} at {asked[family]}"
-                assert echoed(client, asked[family], spaces[name], 4000), f"fragments of {name} at {asked[family]}"
-                assert seen_as(spaces[name], FAR[family], 10) == way_out[family], f"the way out of {name}"
-        assert answers(client, external(101)[0], 5), "a FIP answers pings"
+        for family, (asked, name) in product((0, 1), ways_in):
+            assert seen_as(client, asked[family]) == FAR[family], f"{name} at {asked[family]}"
+            assert seen_as(spaces[name], FAR[family]) == way_out[family], f"the way out of {name}"
+        nodes.settle()  # fragments may be lost while the flows for a next hop come
+        for family, (asked, name) in product((0, 1), ways_in):
+            in_a_row(partial(echoed, client, asked[family], spaces[name], 4000), f"fragments of {name} at {asked[family]}")
+        assert answers(client, external(101)[0]), "a FIP answers pings"
 
 
 def behind_the_router(nodes: Site) -> str:

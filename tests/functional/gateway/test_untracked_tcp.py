@@ -15,6 +15,7 @@ from ovnloom.sdk.internal.kernel import netns, nftables
 from tests.agent.conftest import Bed, a_node, bed
 from tests.functional.gateway.live import OUTSIDE, live_cluster
 from tests.functional.gateway.test_packets import MASQUERADED, member, subnet
+from tests.functional.probes import IN_A_ROW, PATIENCE, SILENCE
 
 __all__ = ["a_node", "bed"]
 pytestmark = [pytest.mark.node, pytest.mark.ovn]
@@ -34,17 +35,17 @@ async def test_only_replies_to_a_routed_host_keep_the_pods_address(bed: Bed) -> 
         table, own = nftables.run("list", "table", "inet", nft.TABLE), live.address("one", 6)
         with await raw_tcp(live.spaces["one"]) as pod, await raw_tcp(live.outside) as host:
 
-            async def seen_as(port: int, flags: int, tries: int = 20) -> str:
-                for _ in range(tries):
-                    pod.sendto(struct.pack("!HHIIBBH4x", port, port, 1, 1, 5 << 4, flags, 1000), (OUTSIDE[1], 0))
-                    with suppress(TimeoutError):
-                        while True:
-                            segment, sender = await asyncio.wait_for(asyncio.get_running_loop().sock_recvfrom(host, 99), 0.5)
-                            if struct.unpack_from("!2xH9xB", segment) == (port, flags):
-                                return str(sender[0])
+            async def seen_as(port: int, flags: int, seconds: float = PATIENCE) -> str:
+                pod.sendto(struct.pack("!HHIIBBH4x", port, port, 1, 1, 5 << 4, flags, 1000), (OUTSIDE[1], 0))
+                with suppress(TimeoutError):
+                    while True:
+                        segment, sender = await asyncio.wait_for(asyncio.get_running_loop().sock_recvfrom(host, 99), seconds)
+                        if struct.unpack_from("!2xH9xB", segment) == (port, flags):
+                            return str(sender[0])
                 return ""
 
-            assert await seen_as(81, ACK) == MASQUERADED[1], "so that the host resets it"
-            assert [await seen_as(82, flags, 2) for flags in (FIN | ACK, RST)] == ["", ""]
-            assert [await seen_as(83, flags) for flags in (SYN | ACK, FIN | ACK, ACK)] == [own] * 3
+            for number in range(IN_A_ROW):
+                assert await seen_as(100 + number, ACK) == MASQUERADED[1], "so that the host resets it"
+                assert [await seen_as(200 + number, flags) for flags in (SYN | ACK, FIN | ACK, ACK)] == [own] * 3
+            assert [await seen_as(300, flags, SILENCE) for flags in (FIN | ACK, RST)] == ["", ""]
         assert not nftables.NftTables(f"inet {nft.TABLE}").apply(table), "the agent would write it again"

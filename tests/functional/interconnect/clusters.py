@@ -16,14 +16,13 @@ from ovnloom.plugins.interconnect.controller import IcController
 from ovnloom.plugins.interconnect.link import LocalOvn
 from ovnloom.plugins.interconnect.plugin import InterconnectPlugin
 from ovnloom.sdk import net
-from ovnloom.sdk.internal.kernel import netns
 from ovnloom.sdk.names import ANNOTATION, CHASSIS, IC_GATEWAY_LABEL
 from ovnloom.sdk.testing import run_command
-from tests.agent.node import in_namespace, sh
+from tests.agent.node import sh
 from tests.functional.apiserver import crds, running
 from tests.functional.controller.conftest import Cluster, until
 from tests.functional.ovn_server import DATABASES, Ovn, programs
-from tests.functional.vpc.site import Site, answers
+from tests.functional.vpc.site import Site
 from tests.packaging.box import SCRIPTS
 
 CONFIG_MAPS = "/api/v1/namespaces/kube-system/configmaps"
@@ -166,23 +165,3 @@ def start_zone(stack: AsyncExitStack, name: str, number: int, outside: str) -> Z
     stack.callback(zone.site.end)
     zone.make(CONFIG_MAPS, {"metadata": {"name": "ovn-ic-status"}})  # as the chart does
     return zone
-
-
-def reaches(space: str, address: str) -> bool:
-    """Whether *address*, of either family, answers a ping from the network namespace *space*."""
-    if ":" not in address:
-        return answers(space, address)
-    replies = []
-
-    def ping() -> None:
-        with socket.socket(socket.AF_INET6, socket.SOCK_RAW, socket.IPPROTO_ICMPV6) as probe, suppress(OSError):
-            probe.settimeout(0.5)
-            probe.sendto(bytes([128, 0, 0, 0, 0, 1, 0, 1]), (address, 0))
-            while not replies:
-                packet, source = probe.recvfrom(99)
-                if packet[0] == 129 and source[0] == address:
-                    replies.append(packet)
-
-    with netns.opened(f"/run/netns/{space}") as namespace:
-        in_namespace(namespace, ping)
-    return bool(replies)

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 from contextlib import AsyncExitStack
 
 import pytest
@@ -9,8 +10,8 @@ import pytest
 from ovnloom.sdk.ovn import Tls, transact
 from tests.agent.node import need_node
 from tests.functional.controller.conftest import until
-from tests.functional.interconnect.clusters import CONFIG_MAPS, SUBNETS, Server, Zone, reaches, shared_databases, start_zone
-from tests.functional.vpc.site import site
+from tests.functional.interconnect.clusters import CONFIG_MAPS, SUBNETS, Server, Zone, shared_databases, start_zone
+from tests.functional.vpc.site import answers, answers_once, site
 from tests.thorough import FULL
 
 pytestmark = [pytest.mark.node, pytest.mark.ovn, pytest.mark.kube]
@@ -21,8 +22,15 @@ DEFAULT_BLOCKS = {"10.16.0.0/16", "fd00:10:16::/112", "10.17.0.0/16", "fd00:10:1
 
 
 async def reach(space: str, addresses: list[str]) -> None:
+    """Waits for routes that pass two clusters and their shared databases, which no signal covers. Then no ping may be lost."""
     for address in addresses:
-        await until(lambda address=address: reaches(space, address), what=f"{address} does not answer")
+        await until(lambda address=address: answers_once(space, address), what=f"{address} does not answer")
+    await still_reach(space, addresses)
+
+
+async def still_reach(space: str, addresses: list[str]) -> None:
+    for address in addresses:
+        assert await asyncio.to_thread(answers, space, address), f"a ping to {address} is lost"
 
 
 async def test_from_joining_to_leaving() -> None:
@@ -61,6 +69,7 @@ async def test_from_joining_to_leaving() -> None:
             here, own_addresses = await east.start_pod("a", "n3" if FULL else "n1")
             there, addresses = await west.start_pod("b", "n4")
             central, _ = await west.start_pod("c", "n4", "central")
+            east.site.introduce(west.site)
             await reach(here, addresses)
             await reach(central, own_addresses[:1])
             assert server.advertised() == {*DEFAULT_BLOCKS, "10.71.0.0/24"}
@@ -79,7 +88,7 @@ async def test_from_joining_to_leaving() -> None:
         (east.ovn.home / "ovn-ic.ctl").unlink()
         async with east.controllers():
             await until(lambda: (east.ovn.home / "ovn-ic.ctl").exists() and "active" in east.ovn.appctl("ovn-ic", "status"))
-            await reach(here, addresses)
+            await still_reach(here, addresses)
             assert (east.northbound_size(), east.get(f"{CONFIG_MAPS}/ovn-ic-status")) == (size, status), "a restart writes nothing"
             if FULL:
                 await survive_changes(server, east, west, here, addresses)
@@ -94,7 +103,7 @@ async def test_from_joining_to_leaving() -> None:
             await until(
                 lambda: "10.16.0.0/16" not in west.ovn.nbctl("lr-policy-list", "ovn-cluster") and "east" not in west.ovn.nbctl("show")
             )
-            assert not reaches(here, addresses[0])
+            assert not answers_once(here, addresses[0])
 
 
 async def may_not_add_switches(server: Server, zone: Zone) -> None:
@@ -128,7 +137,7 @@ async def survive_changes(server: Server, east: Zone, west: Zone, here: str, add
 
     server.ovn.end("server")
     await until(lambda: east.told("cannot be reached"))
-    await reach(here, addresses)
+    await still_reach(here, addresses)
     server.start(switches=2)
     await until(lambda: all(len(zone.status()["routes"][0]["nextHops"]) == 2 and "problems" not in zone.status() for zone in (east, west)))
     await until(lambda: "ts1-west" in east.ovn.nbctl("show"))
@@ -136,7 +145,7 @@ async def survive_changes(server: Server, east: Zone, west: Zone, here: str, add
 
     for zone in (east, west):
         zone.change(auto_route="false")
-    await until(lambda: not server.advertised() and not reaches(here, addresses[0]))
+    await until(lambda: not server.advertised() and not answers_once(here, addresses[0]))
     hop_to_east, hop_to_west = (zone.status()["switches"][0]["addresses"][0].partition("/")[0] for zone in (east, west))
     east.patch("/apis/kubeovn.io/v1/vpcs/ovn-cluster", {"spec": {"staticRoutes": [{"cidr": "10.17.0.0/16", "nextHopIP": hop_to_west}]}})
     west.ovn.nbctl("lr-route-add", "ovn-cluster", "10.16.0.0/16", hop_to_east)  # as Kube-OVN's manual does

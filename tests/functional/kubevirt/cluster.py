@@ -13,6 +13,7 @@ import sys
 from collections.abc import AsyncIterator, Callable
 from contextlib import AsyncExitStack, ExitStack, asynccontextmanager, suppress
 from hashlib import sha256
+from itertools import permutations
 from pathlib import Path
 from typing import Any, NamedTuple, TypeVar
 from urllib.parse import urlsplit
@@ -29,6 +30,8 @@ from tests.functional.controller.conftest import Cluster as ControlPlane
 from tests.functional.controller.conftest import prepared_server, until
 from tests.functional.kubevirt import crds
 from tests.functional.ovn_server import Ovn
+from tests.functional.probes import wait_for_revalidation
+from tests.functional.vpc.site import answers
 from tests.plugins.subnet import kubevirt
 from tests.plugins.subnet.kubevirt import Manifest
 
@@ -145,7 +148,13 @@ class Cluster(ControlPlane):
         wanted = [self.ovn.sbctl("get", "Chassis", f"c{pod.node[1:]}", "_uuid").strip() for pod in pods]
         columns = ("--bare", "--columns=chassis,additional_chassis", "list", "Port_Binding", PORT)
         await until(lambda: self.ovn.sbctl(*columns).split() == wanted, what="other nodes have claimed the port")
+        await self.settle()
+
+    async def settle(self) -> None:
+        """Returns when the flows of both switches follow the databases."""
         await asyncio.to_thread(self.ovn.nbctl, "--timeout=60", "--wait=hv", "sync")
+        for node in self.nodes.values():
+            await asyncio.to_thread(wait_for_revalidation, node.appctl)
 
     # nodes
 
@@ -211,6 +220,8 @@ async def two_nodes(ovn: Ovn) -> AsyncIterator[Cluster]:
             await cluster.start_controller()
             for node in cluster.nodes.values():
                 await until((node.home / "net.d" / conflist.FILE).exists, what=f"the agent in {node.home} does not get ready")
+            for name, other in permutations(NODES):  # as the traffic of Kubernetes does, this tells the switch the other's MAC address
+                assert await asyncio.to_thread(answers, f"{ovn.home.name}-{name}", NODES[other])
             yield cluster
 
 

@@ -16,14 +16,13 @@ from tests.agent.node import sh
 from tests.functional.controller.conftest import CRDS, until
 from tests.functional.kubevirt.cluster import BRIDGE, MACHINE, NAMESPACE, PORT, Cluster, RunningPod, plain_pod, two_nodes
 from tests.functional.ovn_server import Ovn
-from tests.functional.vpc.site import answers
+from tests.functional.vpc.site import answers, answers_once, wait_for_answers
 from tests.plugins.subnet import kubevirt
 from tests.plugins.subnet.kubevirt import Manifest
 
 pytestmark = [pytest.mark.node, pytest.mark.ovn, pytest.mark.kube]
 
 RARP, ECHO = 0x8035, 7
-PATIENT = 60  # pings, each of half a second
 
 
 class Guest:
@@ -63,8 +62,11 @@ async def test_a_machine_moves_and_keeps_its_connection(ovn: Ovn) -> None:
         guest, numbers, pods = Guest(cluster, source), count(1), [source.manifest]
         await guest.itself.inside(lambda: set_checksum("eth0", False))
 
-        async def reached(tries: int = PATIENT) -> bool:
-            return await asyncio.to_thread(answers, client.space, source.address, tries)
+        async def reached() -> bool:
+            return await asyncio.to_thread(answers, client.space, source.address)
+
+        async def is_lost() -> bool:
+            return not await asyncio.to_thread(answers_once, client.space, source.address)
 
         async def begin(node: str) -> tuple[Manifest, RunningPod]:
             number = next(numbers)
@@ -78,6 +80,7 @@ async def test_a_machine_moves_and_keeps_its_connection(ovn: Ovn) -> None:
             assert await reached()
             return job, target
 
+        await cluster.settle()
         assert await reached()
         with await guest.itself.inside(lambda: socket.create_server(("", ECHO))) as listener:
             sender = await client.inside(lambda: socket.create_connection((source.address, ECHO), 60))
@@ -96,9 +99,9 @@ async def test_a_machine_moves_and_keeps_its_connection(ovn: Ovn) -> None:
         job, target = await begin("n2")
         await cluster.stop_controller()
         guest.move_to(target)
-        assert not await reached(1)
+        assert await is_lost()
         await guest.announce()
-        assert await reached()
+        await asyncio.to_thread(wait_for_answers, client.space, source.address, "way to the guest that has announced itself")
         cluster.report(instance, kubevirt.completed("n2"))
         cluster.report(job, {"phase": "Succeeded"})
         await cluster.start_controller()
@@ -108,7 +111,7 @@ async def test_a_machine_moves_and_keeps_its_connection(ovn: Ovn) -> None:
         # back, while the first pod is still there; without a RARP, as behind masquerade
         job, target = await begin("n1")
         guest.move_to(target)
-        assert not await reached(1)
+        assert await is_lost()
         cluster.report(instance, kubevirt.guest_resumed())
         await cluster.bound_to(target)
         assert await reached()

@@ -18,7 +18,7 @@ from ovnloom.sdk.names import LOAD_BALANCER_IPS, LOGICAL_SWITCH
 from ovnloom.sdk.testing import pod
 from tests.agent.conftest import Bed, a_node, bed
 from tests.agent.node import pod_namespace, sh
-from tests.functional.gateway.live import PORT, LiveCluster, ask, listening, live_cluster
+from tests.functional.gateway.live import PORT, LiveCluster, ask, is_unanswered, listening, live_cluster
 from tests.plugins.loadbalancer.words import balanced
 from tests.plugins.service.words import endpoint, piece
 from tests.plugins.vpc.objects import manifest, physical
@@ -139,4 +139,4 @@ async def test_hosts_outside_reach_the_pods_of_both_vpcs(site: Site) -> None:
         assert [await ask(site.far, address, port=80) for address in everything] == [*FAR, *FAR]
         for name in ADDRESSES:  # the ACLs make the switch track connections; those that they admit must be known to it
             await asyncio.wait_for(loop.sock_connect(await stream_socket(site.far, stack), (ADDRESSES[name][0], 80)), 20)
-        assert await asyncio.gather(*(ask(site.near, address, port=80, tries=2) for address in everything)) == [""] * 4
+        assert all(await asyncio.gather(*(is_unanswered(site.near, address, port=80) for address in everything)))

@@ -123,5 +123,5 @@ async def test_pods_of_the_default_vpc(site: Site) -> None:
     await ovn.restart()
     await check(site, default_vpc=True)
     await ovn.restart(rebuild=True)
-    ovn.ovn.nbctl("--wait=hv", "sync")
+    await site.live.settled()
     await check(site, default_vpc=True)

@@ -28,8 +28,9 @@ from ovnloom.sdk.internal.kernel import netns
 from ovnloom.sdk.names import IP_ADDRESS, LOGICAL_SWITCH, report_key
 from ovnloom.sdk.testing import pod
 from tests.agent.conftest import Bed, a_node, bed
-from tests.agent.node import pod_namespace, sh
+from tests.agent.node import pod_namespace, sh, wait
 from tests.functional.gateway.live import NODE, NODE_IPS, PORT, LiveCluster, ask, live_cluster
+from tests.functional.probes import IN_A_ROW, PATIENCE, SILENCE, awaited_in_a_row
 from tests.plugins.nat.words import eip
 from tests.plugins.underlay.objects import manifest, network, vlan
 
@@ -94,7 +95,12 @@ class Site:
         return client
 
     async def ask(self, name: str, targets: tuple[str, ...], port: int = PORT) -> list[str]:
-        return [await answer_to(await self.flow(name, target, port)) for target in targets]
+        """Returns what each of *targets* answers to several new flows. Fails unless all of them are answered alike."""
+
+        async def on_a_new_flow(target: str) -> str:
+            return await exchange(await self.flow(name, target, port))
+
+        return [await awaited_in_a_row(partial(on_a_new_flow, target), target) for target in targets]
 
     async def sources(self, device: str) -> set[str]:
         """From now on, the sources of what arrives at *device* of the router."""
@@ -111,16 +117,63 @@ class Site:
         return seen
 
 
-async def answer_to(flow: socket.socket, tries: int = 10) -> str:
-    loop = asyncio.get_running_loop()
+async def exchange(flow: socket.socket, seconds: float = PATIENCE) -> str:
+    """Sends one datagram. Returns its answer; empty: none within *seconds*."""
     with suppress(OSError):
-        while flow.recv(99):  # late answers to earlier tries
+        while flow.recv(1 << 16):  # late answers to earlier ones
             pass
-    for _ in range(tries):
-        with suppress(TimeoutError, OSError):
-            flow.send(b"?")
-            return (await asyncio.wait_for(loop.sock_recv(flow, 99), 0.5)).decode()
+    with suppress(OSError):
+        flow.send(b"?")
+        answer = await asyncio.wait_for(asyncio.get_running_loop().sock_recv(flow, 1 << 16), seconds)
+        return answer.decode()
     return ""
+
+
+async def answer_to(flow: socket.socket) -> str:
+    """Returns the answer to several datagrams of *flow*. Fails unless all of them are answered alike."""
+    return await awaited_in_a_row(partial(exchange, flow))
+
+
+async def are_unanswered(*flows: socket.socket, datagram: bytes = b"?") -> bool:
+    """Says whether none of several datagrams of each of *flows* is answered."""
+    for flow in flows:
+        for _ in range(IN_A_ROW):
+            with suppress(OSError):
+                flow.send(datagram)
+    await asyncio.sleep(SILENCE)
+    for flow in flows:
+        with suppress(OSError):
+            flow.recv(1 << 16)
+            return False
+    return True
+
+
+async def moves(flow: socket.socket, answer: str) -> None:
+    """Waits until an open *flow* gets an answer that begins with *answer*, and demands that it stays so.
+
+    Nothing signals that the agent has deleted a tracked connection.
+    """
+    async with asyncio.timeout(PATIENCE):
+        while not (await exchange(flow, SILENCE)).startswith(answer):  # noqa: ASYNC110
+            await asyncio.sleep(0.1)
+    assert (await answer_to(flow)).startswith(answer)
+
+
+async def end(*flows: socket.socket) -> None:
+    """Waits until the agent has deleted the tracked connections of *flows*, and demands that they stay unanswered."""
+    async with asyncio.timeout(PATIENCE):
+        while any(await asyncio.gather(*(exchange(flow, SILENCE) for flow in flows))):  # noqa: ASYNC110
+            await asyncio.sleep(0.1)
+    assert await are_unanswered(*flows)
+
+
+async def resolve_next_hops(site: Site, client: str, targets: tuple[str, ...], port: int = PORT) -> None:
+    """Lets OVN's routers learn their neighbours on the way to *targets* and back, by small datagrams.
+
+    A datagram in fragments may be lost if the flow for its next hop comes while it passes.
+    """
+    await site.ask(client, targets, port)
+    await site.live.settled()
 
 
 @pytest.fixture
@@ -209,14 +262,16 @@ async def test_replies_leave_where_the_request_came_in(site: Site) -> None:
         forward("port", "new.d", 53),
         manifest("OvnSnatRule", "shared", ovnEip="next"),
     )
-    assert [await answer_to(flow) for flow in incoming] == seen("new", FAR)
-    assert await answer_to(to_port) == f"new {FAR[0]}"
-    assert await answer_to(outgoing) == await answer_to(of_old) == "far 10.5.204.154"
+    for flow, answer in zip(incoming, seen("new", FAR), strict=True):
+        await moves(flow, answer)
+    await moves(to_port, f"new {FAR[0]}")
+    for flow in (outgoing, of_old):
+        await moves(flow, "far 10.5.204.154")
     await live.ovn.delete(OVN_FIPS, "fip")
     await live.ovn.delete(OVN_DNAT_RULES, "port")
     await live.apply()
     site.heard.clear()
-    assert not any(await asyncio.gather(*(answer_to(flow, 2) for flow in (*incoming, to_port)))) and not site.heard
+    assert await are_unanswered(*incoming, to_port) and not site.heard
     for name, number in NETWORKS.items():
         assert {source.rpartition(".")[0] for source in on_wire[name]} - {"198.51.100", ""} == {f"10.5.{number}"}
 
@@ -231,8 +286,15 @@ async def test_neighbours_learn_the_new_mac_of_an_ipv6_address(site: Site) -> No
         )
         await site.start(f"{vpc}-pods", number, **{vpc: 5})
     await live.apply(address("fip", "external", 150))
+
+    def known_mac() -> str:
+        return sh("ip", "-n", router, "neighbour", "show", fip[0]).partition("lladdr ")[2].partition(" ")[0]
+
     for name, placement in (("blue", "centralized"), ("green", "distributed"), ("green", "centralized")):
+        former = known_mac()
         await live.apply(manifest("OvnFip", "fip", ovnEip="fip", ipName=f"{name}.d", type=placement))
+        if former:  # the router sends nothing, so only an announcement can correct its entry
+            await asyncio.to_thread(wait, lambda former=former: known_mac() != former, "announcement")
         assert await site.ask("far", fip) == seen(name, FAR[1:])
 
 
@@ -295,9 +357,10 @@ async def test_a_udp_flow_that_began_before_its_rule_reaches_the_target(site: Si
     await site.start("inside", 66, client=5, dns=6)
     await live.apply(address("other", "external", 150), address("port", "external", 151), forward("other", "dns.d", 54))  # now it tracks
     flows = [await site.flow("client", one, 53) for one in front]
-    assert not any([await answer_to(flow, 1) for flow in flows])
+    assert await are_unanswered(*flows)
     await live.apply(forward("port", "dns.d", 53))
-    assert [await answer_to(flow, 20) for flow in flows] == seen("dns", ("10.66.0.5", "fd00:66::5"))
+    for flow, answer in zip(flows, seen("dns", ("10.66.0.5", "fd00:66::5")), strict=True):
+        await moves(flow, answer)
 
 
 async def test_a_udp_flow_does_not_stay_with_the_backend_of_another_vip(site: Site, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -308,30 +371,23 @@ async def test_a_udp_flow_does_not_stay_with_the_backend_of_another_vip(site: Si
         return manifest("SwitchLBRule", name, vip=f"10.99.0.{vip}", endpoints=[f"10.66.0.{backend}"], ports=ports)
 
     live = site.live
-    appctl = partial(live.bed.node.run, "ovs-appctl", "-t", f"{live.bed.node.home}/vswitchd.ctl")
     monkeypatch.setattr(stale_connections, "_REVALIDATED", (1.0, 4.0, 15.0))
     await live.apply(manifest("Vpc", "blue"), manifest("Subnet", "inside", vpc="blue", cidrBlock="10.66.0.0/24,fd00:66::/64"))
     await site.start("inside", 66, client=5, old=6, new=7, stranger=8)
     await live.apply(balanced("first", 100, 6))
     assert await site.ask("client", ("10.99.0.100",)) == ["old 10.66.0.5"]
-    appctl("revalidator/pause")
-    try:
+    with live.busy_switch():
         await live.apply(balanced("first", 100, 7))
         await live.apply(balanced("second", 101, 8))
         flows = [await site.flow("client", "10.99.0.100") for _ in range(8)]
-        assert "stranger 10.66.0.5" in [await answer_to(flow) for flow in flows]
-    finally:
-        appctl("revalidator/resume")
-    async with asyncio.timeout(40):
-        while flows:
-            flows = [flow for flow in flows if await answer_to(flow) != "new 10.66.0.5"]
-            await asyncio.sleep(0.2)
+        assert "stranger 10.66.0.5" in [await exchange(flow) for flow in flows]
+    for flow in flows:
+        await moves(flow, "new 10.66.0.5")
 
 
 async def test_a_udp_flow_of_a_pod_ends_with_its_ovnfip(site: Site, monkeypatch: pytest.MonkeyPatch) -> None:
     """OVN deletes the connection while a busy switch still has the cached flows that make it again."""
     live = site.live
-    appctl = partial(live.bed.node.run, "ovs-appctl", "-t", f"{live.bed.node.home}/vswitchd.ctl")
     monkeypatch.setattr(stale_connections, "_REVALIDATED", (3.0, 15.0))
     await live.apply(
         manifest("Vpc", "ovn-cluster", enableExternal=True), manifest("Subnet", "plain", cidrBlock="10.65.0.0/24,fd00:65::/64")
@@ -341,17 +397,11 @@ async def test_a_udp_flow_of_a_pod_ends_with_its_ovnfip(site: Site, monkeypatch:
         await live.apply(address(name, "external", host), manifest("OvnFip", name, ovnEip=name, ipName=f"{name}.d"))
     flows = [await site.flow("client", one) for one in outside("external", 150)]
     assert all([await answer_to(flow) for flow in flows])
-    appctl("revalidator/pause")
-    try:
+    with live.busy_switch():
         await live.ovn.delete(OVN_FIPS, "web")
         await live.apply()
-        assert any([await answer_to(flow, 2) for flow in flows])
-    finally:
-        appctl("revalidator/resume")
-    async with asyncio.timeout(25):
-        while flows:
-            flows = [flow for flow in flows if await answer_to(flow, 2)]
-            await asyncio.sleep(0.2)
+        assert not await are_unanswered(*flows)
+    await end(*flows)
 
 
 async def test_only_the_external_port_answers_arp_on_a_shared_vlan(site: Site) -> None:
@@ -405,11 +455,8 @@ async def test_pods_of_the_default_vpc_answer_hosts_nodes_and_pods(site: Site) -
     assert [(await answer_to(flow)).partition(" ")[0] for flow in flows] == ["web", "client", "web"]
     await live.apply(manifest("OvnFip", "fip", ipName="client.d"), forward("port", "web.d", 53))
     await tell_node(live)
-    for _ in range(100):  # the agent of an emulated guest needs seconds for its rules
-        if (answering := [(await answer_to(flow)).partition(" ")[0] for flow in flows]) == ["client", "web", "client"]:
-            break
-        await asyncio.sleep(0.2)
-    assert answering == ["client", "web", "client"]
+    for flow, name in zip(flows, ("client", "web", "client"), strict=True):
+        await moves(flow, f"{name} ")
 
 
 async def tell_node(live: LiveCluster) -> None:
@@ -417,7 +464,7 @@ async def tell_node(live: LiveCluster) -> None:
         cache = live.bed.agent.caches[kind.resource]
         for rule in live.ovn.world.caches[kind.resource].all():
             cache.upsert(as_struct(rule, cache.kind.struct))
-    await live.bed.settled()
+    await live.settled()
 
 
 async def test_vpcs_reach_each_other_by_their_external_addresses(site: Site) -> None:
@@ -466,6 +513,7 @@ async def test_datagrams_pass_an_external_network_with_another_mtu_than_the_pods
         *(address("fip", "external", 150), manifest("OvnFip", "fip", ovnEip="fip", ipName="web.d")),
         *(address("port", "external", 152), forward("port", "dns.d", PORT)),
     )
+    await resolve_next_hops(site, "far", (*fip, *port))
     size = max(mtu, 1500) - 60  # one packet for the larger side
     assert [await ask(live.spaces["far"], target, size=size) for target in (*fip, *port)] == [*seen("web", FAR), *seen("dns", FAR)]
     assert [await ask(live.spaces["web"], target, size=size) for target in FAR] == seen("far", fip)

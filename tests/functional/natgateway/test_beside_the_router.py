@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from contextlib import suppress
 from socket import SOCK_DGRAM, socket
 
 import pytest
@@ -19,6 +18,7 @@ from tests.functional.acl.tracing import Recorder
 from tests.functional.egressgateway.test_packets import PORT, attach, attach_on_vlan, new_socket, seen_as, service, serving
 from tests.functional.ovn.conftest import Open
 from tests.functional.ovn_server import Ovn
+from tests.functional.probes import PATIENCE, in_a_row
 from tests.functional.vpc.site import site
 from tests.plugins.egressgateway.objects import empty, tracer_of
 from tests.plugins.natgateway.objects import LAN, POD, SYSTEM, WIRE, apply, dnat, eip, gateway, namespace, snat, start, state
@@ -68,15 +68,15 @@ async def test_each_pod_is_seen_as_its_rule_says(ovn: Ovn, connect: Open) -> Non
         nodes.node(1)
         apply_in_pod(f"/run/netns/{attach_on_vlan(nodes, world, POD, SYSTEM)[0]}", state(world))
         web, own, balanced, backend, bare, far = (attach(nodes, world, name, "d") for name in (*PODS, "far"))
-        ovn.nbctl("--timeout=60", "--wait=hv", "sync")
+        nodes.settle()
         with serving(own), serving(balanced), serving(backend):
             for host, external in zip(HOST, EIP, strict=True):
-                assert seen_as(web, host, 20) == external
-                assert seen_as(nodes.outside, external, 20) == host
-                assert seen_as(web, external, 20) == seen_as(bare, external, 20) == external
-            assert seen_as(own, HOST[0], 20) == OVN_FIP
-            assert seen_as(nodes.outside, OVN_FIP, 20) == seen_as(nodes.outside, LOAD_BALANCER, 20) == HOST[0]
-            assert seen_as(own, EIP[0], 20) == OVN_FIP, "the router has now learned which port answers for the EIP"
+                assert seen_as(web, host) == external
+                assert seen_as(nodes.outside, external) == host
+                assert seen_as(web, external) == seen_as(bare, external) == external
+            assert seen_as(own, HOST[0]) == OVN_FIP
+            assert seen_as(nodes.outside, OVN_FIP) == seen_as(nodes.outside, LOAD_BALANCER) == HOST[0]
+            assert seen_as(own, EIP[0]) == OVN_FIP, "the router has now learned which port answers for the EIP"
 
         tracer = tracer_of(world, Database(ovn.remote("sb"), before=tuple(ovn.words())))
         for source in ("d/web", "d/own"):
@@ -86,21 +86,18 @@ async def test_each_pod_is_seen_as_its_rule_says(ovn: Ovn, connect: Open) -> Non
 
         with new_socket(nodes.outside, MOVED, SOCK_DGRAM) as client, new_socket(far, MOVED, SOCK_DGRAM) as server:
             server.bind(("", PORT))
-            assert {replying(client, server, EIP[0]) for _ in range(4)} == {EIP[0]}
+            assert in_a_row(lambda: replying(client, server, EIP[0])) == EIP[0]
             world.delete(DNAT_RULES, "flow")
             apply(world, manifest("OvnEip", "moved", v4Ip=MOVED), manifest("OvnFip", "moved", ovnEip="moved", ipName="far.d"))
             await recorder.write(session)
-            ovn.nbctl("--timeout=60", "--wait=hv", "sync")
-            assert replying(client, server, MOVED) == MOVED, "a UDP flow moves from the gateway to the router"
+            nodes.settle()
+            assert in_a_row(lambda: replying(client, server, MOVED)) == MOVED, "a UDP flow moves from the gateway to the router"
 
 
 def replying(client: socket, server: socket, address: str) -> str:
     """The address from which *client* gets the reply of *server*, which it asks at *address*."""
-    client.settimeout(1)
-    server.settimeout(1)
-    for _ in range(10):
-        with suppress(OSError):
-            client.sendto(b"?", (address, PORT))
-            server.sendto(*server.recvfrom(9))
-            return str(client.recvfrom(9)[1][0])
-    return ""
+    client.settimeout(PATIENCE)
+    server.settimeout(PATIENCE)
+    client.sendto(b"?", (address, PORT))
+    server.sendto(*server.recvfrom(9))
+    return str(client.recvfrom(9)[1][0])

@@ -17,7 +17,7 @@ from tests.agent.node import need_node, sh, wait
 from tests.functional.acl.tracing import Recorder
 from tests.functional.ovn.conftest import Open
 from tests.functional.ovn_server import Ovn
-from tests.functional.vpc.site import answers, site
+from tests.functional.vpc.site import answers, site, wait_for_answers
 from tests.plugins.natgateway.objects import SYSTEM, gateway, network, start
 
 pytestmark = [pytest.mark.node, pytest.mark.ovn]
@@ -50,7 +50,12 @@ async def test_the_router_follows_the_active_pod_when_its_node_dies(ovn: Ovn, co
             spaces[name] = nodes.pod(f"n{number}", f"{name}.{namespace}", annotations[MAC_ADDRESS], f"{address}/24", f"10.0.{router}.1")
         for name, address in BEHIND.items():
             sh("ip", "-n", spaces[name], "address", "add", address, "dev", "eth0")
-        wait(lambda: answers(spaces["client"], BEHIND["a"]) and hosting_chassis() == "c1", "way through the first Pod")
+        nodes.introduce()
+        for node, peer in (("n1", "n2"), ("n2", "n1")):
+            nodes.wait_for_bfd(node, peer, "up")
+        wait(lambda: hosting_chassis() == "c1", "first node in the port's status")
+        nodes.settle()
+        assert answers(spaces["client"], BEHIND["a"]), "the way through the first Pod"
         nodes.freeze("n1")
         wait(lambda: hosting_chassis() == "c2", "other node in the port's status")
         uuid = world.rows("Logical_Router_Port")[MONITOR].uuid
@@ -59,4 +64,4 @@ async def test_the_router_follows_the_active_pod_when_its_node_dies(ovn: Ovn, co
         world.settle()
         await recorder.write(session)
         assert world.get(GATEWAYS, "gw").status.active_pod == "b"
-        wait(lambda: answers(spaces["client"], BEHIND["b"]), "way through the second Pod")
+        wait_for_answers(spaces["client"], BEHIND["b"], "way through the second Pod")

@@ -13,7 +13,7 @@ from ovnloom.sdk.names import CHASSIS
 from ovnloom.sdk.testing import node
 from tests.agent.conftest import Bed, a_node, bed
 from tests.agent.node import sh
-from tests.functional.gateway.live import NODE, ask, listening, live_cluster
+from tests.functional.gateway.live import NODE, ask, is_unanswered, listening, live_cluster
 from tests.functional.gateway.test_packets import member, subnet
 
 __all__ = ["a_node", "bed"]
@@ -47,6 +47,6 @@ async def test_isolated_pods_ask_the_cache_of_their_own_node(bed: Bed) -> None:
             for name, space in live.spaces.items():
                 for family, address in zip((4, 6), CACHE, strict=True):
                     assert await ask(space, address, port=53) == live.address(name, family)
-            assert not await ask(live.spaces["a"], CACHE[0], port=8080, tries=2)
+            assert await is_unanswered(live.spaces["a"], CACHE[0], port=8080)
             await live.apply(BASELINE)
-            assert not await ask(live.spaces["a"], CACHE[0], port=53, tries=2)
+            assert await is_unanswered(live.spaces["a"], CACHE[0], port=53)

@@ -5,24 +5,28 @@ Two bridges join them: one for their tunnels, and the network of the data centre
 
 from __future__ import annotations
 
-import os
 import signal
 import socket
 import struct
 import subprocess
 import threading
+import time
 from collections.abc import Iterator
 from contextlib import ExitStack, contextmanager, suppress
 from dataclasses import dataclass, field
+from functools import partial
+from itertools import count, permutations
 from pathlib import Path
 
 from ovnloom.sdk.internal.kernel import netns
-from tests.agent.node import in_namespace, pod_namespace, sh, wait
+from tests.agent.node import QUICK_REVALIDATION, in_namespace, pod_namespace, sh, wait
 from tests.functional.ovn_server import Ovn
 from tests.functional.ports import listens
+from tests.functional.probes import IN_A_ROW, PATIENCE, SILENCE, wait_for_revalidation
 
 SCHEMA = "/usr/share/openvswitch/vswitch.ovsschema"
 NETWORK = "net1"  # the physical network, by bridge ``br-net1`` on each node
+_sequence_numbers = count()
 
 
 @dataclass
@@ -49,6 +53,7 @@ class Site:
             sh("ip", "-n", self.outside, "link", "set", far, "master", bridge, "up")
             sh("ip", "-n", space, "link", "set", link, "mtu", "1600", "up")
         sh("ip", "-n", space, "link", "set", "lo", "up")
+        sh("ip", "-n", space, "link", "set", "eth0", "arp", "off")  # br-phy answers
         self.ovn.run("ovsdb-tool", "create", f"{home}/{name}.db", SCHEMA)
         self._start_database(name)
         ids = {
@@ -56,6 +61,7 @@ class Site:
             "ovn-encap-ip": f"192.0.2.{number}", "ovn-bridge-datapath-type": "netdev", "ovn-bridge-mappings": f"{NETWORK}:br-{NETWORK}",
         }  # fmt: skip
         self.vsctl(name, "--no-wait", "init", "--", "set", "Open_vSwitch", ".", *(f'external_ids:{key}="{ids[key]}"' for key in ids))
+        self.vsctl(name, "--no-wait", "set", "Open_vSwitch", ".", QUICK_REVALIDATION)
         self._start_switch(name)
         userspace = ("datapath_type=netdev",)
         self.vsctl(name, "add-br", "br-int", "--", "set", "Bridge", "br-int", *userspace, "fail-mode=secure")
@@ -75,6 +81,25 @@ class Site:
         self.vsctl(node, "add-port", "br-int", link, "--", "set", "Interface", link, f"external_ids:iface-id={port}")
         self.ovn.nbctl("--timeout=60", "wait-until", "Logical_Switch_Port", port, "up=true")
         return space
+
+    def settle(self) -> None:
+        """Returns when the flows of all nodes follow the northbound database. All nodes must be running."""
+        for _ in range(2):  # a node may have claimed a port, whose flows come with the next pass
+            self.ovn.nbctl("--timeout=60", "--wait=hv", "sync")
+        for node in self.processes:
+            wait_for_revalidation(partial(self.ovn.appctl, f"{node}-sw"))
+
+    def introduce(self, *others: Site) -> None:
+        """Lets all nodes, with those of *others*, resolve each other's addresses, as the traffic of Kubernetes does.
+
+        The userspace datapath drops the packet for which it has to ask for the MAC address of a tunnel's other end.
+        """
+        spaces = {}
+        for one in (self, *others):
+            for node in one.processes:
+                spaces[f"192.0.2.{node.removeprefix('n')}"] = f"{one.tag}-{node}"
+        for own, other in permutations(spaces, 2):
+            assert answers_once(spaces[own], other, PATIENCE)
 
     def crash(self, node: str) -> None:
         """The node loses its power. Only its database is left."""
@@ -151,12 +176,23 @@ def site(ovn: Ovn, *addresses: str) -> Iterator[Site]:
             made.end()
 
 
-def answers(space: str, address: str, tries: int = 1) -> bool:
-    """Whether *address* answers a ping (RFC 792) from the namespace *space*, each within half a second."""
+def answers(space: str, address: str) -> bool:
+    """Says whether *address* answers each of several pings from the namespace *space*."""
+    return all(answers_once(space, address, PATIENCE) for _ in range(IN_A_ROW))
+
+
+def answers_once(space: str, address: str, seconds: float = SILENCE) -> bool:
+    """Says whether *address* answers one ping (RFC 792, RFC 4443) from the namespace *space* within *seconds*."""
     got = list[bool]()
     with netns.opened(f"/run/netns/{space}") as namespace:
-        in_namespace(namespace, lambda: got.append(any(_ping(address, number) for number in range(tries))))
+        in_namespace(namespace, lambda: got.append(_ping(address, seconds)))
     return got == [True]
+
+
+def wait_for_answers(space: str, address: str, what: str) -> None:
+    """Waits for *what*, a change that has no signal, by pinging *address*. Demands that no ping is lost after that."""
+    wait(lambda: answers_once(space, address), what)
+    assert answers(space, address), f"a ping is lost after the {what} has worked"
 
 
 @contextmanager
@@ -169,7 +205,7 @@ def without_loss(space: str, address: str) -> Iterator[None]:
 
     def ping() -> None:
         while not answered or (answered[-1] and not done.wait(0.01)):
-            answered.append(_ping(address, len(answered) & 0xFFFF, timeout=20.0))
+            answered.append(_ping(address, PATIENCE))
 
     with netns.opened(f"/run/netns/{space}") as namespace:
         thread = threading.Thread(target=in_namespace, args=(namespace, ping))
@@ -182,15 +218,23 @@ def without_loss(space: str, address: str) -> Iterator[None]:
     assert answered and all(answered), f"ping {len(answered)} to {address} was lost"
 
 
-def _ping(address: str, number: int, timeout: float = 0.5) -> bool:
-    request = struct.pack("!BBHHH", 8, 0, 0, os.getpid() & 0xFFFF, number)
-    total = sum(struct.unpack("!4H", request))
-    request = request[:2] + struct.pack("!H", ~(total + (total >> 16)) & 0xFFFF) + request[4:]
-    with socket.socket(socket.AF_INET, socket.SOCK_RAW, socket.IPPROTO_ICMP) as probe, suppress(OSError):  # no route, or no answer
-        probe.settimeout(timeout)
+def _ping(address: str, seconds: float) -> bool:
+    """Sends an echo request with an identifier of its own, which makes it a new connection."""
+    number = next(_sequence_numbers) & 0xFFFF
+    echo = struct.pack("!HH", number, number)
+    if ":" in address:
+        family, protocol, header = socket.AF_INET6, socket.IPPROTO_ICMPV6, 0
+        request, reply = struct.pack("!BBH", 128, 0, 0) + echo, 129  # the kernel fills in the checksum
+    else:
+        family, protocol, header = socket.AF_INET, socket.IPPROTO_ICMP, 20
+        total = 0x0800 + 2 * number
+        request, reply = struct.pack("!BBH", 8, 0, ~(total + (total >> 16)) & 0xFFFF) + echo, 0
+    deadline = time.monotonic() + seconds
+    with socket.socket(family, socket.SOCK_RAW, protocol) as probe, suppress(OSError):  # no route, or no answer
         probe.sendto(request, (address, 0))
-        while True:
-            packet, (source, _) = probe.recvfrom(99)
-            if source == address and packet[20] == 0 and packet[24:28] == request[4:]:
+        while (left := deadline - time.monotonic()) > 0:
+            probe.settimeout(left)
+            packet, (source, *_) = probe.recvfrom(99)
+            if source == address and packet[header] == reply and packet[header + 4 : header + 8] == echo:
                 return True
     return False

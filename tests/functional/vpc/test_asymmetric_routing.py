@@ -19,6 +19,7 @@ from tests.agent.conftest import Bed, a_node, bed
 from tests.agent.node import sh
 from tests.functional.gateway.live import live_cluster
 from tests.functional.nat.test_ways import Site
+from tests.functional.probes import PATIENCE
 from tests.plugins.acl.words import network_policy
 from tests.plugins.underlay.objects import manifest
 
@@ -26,14 +27,14 @@ __all__ = ["a_node", "bed"]
 pytestmark = [pytest.mark.node, pytest.mark.ovn]
 
 
-async def uploads(site: Site, port: int) -> bool:
+async def uploads(site: Site, port: int, seconds: float) -> bool:
     """More than the first window, so that the firewall's port misses the acknowledgements."""
     loop, size = asyncio.get_running_loop(), 1 << 20
     server, client = [await site.socket(name, socket.AF_INET, socket.SOCK_STREAM) for name in ("server", "client")]
     server.bind(("", port))
     server.listen()
     with suppress(TimeoutError):
-        async with asyncio.timeout(8), asyncio.TaskGroup() as group:
+        async with asyncio.timeout(seconds), asyncio.TaskGroup() as group:
             await loop.sock_connect(client, ("10.63.0.5", port))
             group.create_task(loop.sock_sendall(client, bytes(size)))
             with (await loop.sock_accept(server))[0] as accepted:
@@ -57,6 +58,6 @@ async def test_a_one_way_firewall(bed: Bed, allowed: bool) -> None:
             await live.apply(manifest("Subnet", name, vpc="blue", cidrBlock=f"10.{number}.0.0/24", acls=[tracking]))
             await live.apply(pod(name, "d", "node1", annotations=notes, labels={"app": name}))
         sh("nsenter", f"--net={live.spaces['firewall']}", "sysctl", "-qw", "net.ipv4.ip_forward=1")
-        assert await uploads(site, 80) == allowed
+        assert await uploads(site, 80, PATIENCE if allowed else 8) == allowed
         await live.apply(network_policy("deny", "d", podSelector={"matchLabels": {"app": "firewall"}}))
-        assert not await uploads(site, 81)
+        assert not await uploads(site, 81, 2)

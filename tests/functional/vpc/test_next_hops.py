@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import subprocess
-from contextlib import ExitStack
+from contextlib import AsyncExitStack, ExitStack
 from pathlib import Path
 
 import pytest
@@ -13,8 +13,9 @@ from ovnloom.sdk.testing import pod
 from tests.agent.conftest import PATIENCE, a_node, bed
 from tests.agent.node import pod_namespace, sh
 from tests.functional.apiserver import binary
-from tests.functional.gateway.live import NODE_IPS, ask, listening
+from tests.functional.gateway.live import NODE_IPS, ask_once, listening
 from tests.functional.nat.test_packets import GATEWAY, Site, site
+from tests.functional.probes import IN_A_ROW
 from tests.functional.speaker.routers import Bird, need_routers, root
 from tests.plugins.underlay.objects import manifest
 
@@ -39,11 +40,19 @@ async def test_ecmp_with_bfd_and_a_grpc_probe(site: Site) -> None:
     [network] = live.ovn.world.rows("Logical_Router_Port")["blue-external"]["networks"]  # type: ignore[misc]
     router = str(network).partition("/")[0]
 
-    async def flows_through(host: str) -> int:
-        """How many of ``FLOWS`` new flows arrive at *host*. Each has its own destination, because the switch does not hash UDP ports."""
-        targets = (f"203.0.113.{number + 1}" for number in range(FLOWS))
-        async with listening(host):
-            return sum(map(bool, await asyncio.gather(*(ask(site["web"], target, tries=2) for target in targets))))
+    async def flows_through(*hosts: str, seconds: float = PATIENCE) -> int:
+        """Counts the new flows that *hosts* answer. Each has its own destination, because the switch does not hash UDP ports."""
+        targets = [f"203.0.113.{number + 1}" for number in range(FLOWS)]
+        async with AsyncExitStack() as servers:
+            for host in hosts:
+                await servers.enter_async_context(listening(host))
+            answers = await asyncio.gather(*(ask_once(site["web"], target, seconds=seconds) for target in targets))
+        return sum(map(bool, answers))
+
+    async def wait_for_bfd(hop: str, status: str) -> None:
+        row = live.ovn.ovn.nbctl("--bare", "--columns=_uuid", "find", "BFD", f"dst_ip={hop}").strip()
+        await asyncio.to_thread(live.ovn.ovn.nbctl, "wait-until", "BFD", row, f"status={status}")
+        await live.settled()
 
     with ExitStack() as stack:
         first, second = site.hosts[GATEWAY], stack.enter_context(pod_namespace(f"{node.home.name}-second"))
@@ -52,20 +61,25 @@ async def test_ecmp_with_bfd_and_a_grpc_probe(site: Site) -> None:
         sh("ip", "-n", Path(second).name, "address", "add", f"{SECOND}/24", "dev", "eth0")
         sh("ip", "netns", "exec", Path(second).name, "ethtool", "-K", "eth0", "tx", "off")
         birds = {}
-        for host, address in ((first, GATEWAY), (second, SECOND)):
+        for host, address, multiplier in ((first, GATEWAY, 255), (second, SECOND, 30)):
             space = Path(host).name
             for words in ("link set eth0 up", "link set lo up", f"route add local {ANYCAST} dev lo", f"route add {INSIDE} via {router}"):
                 sh("ip", "-n", space, *words.split())
+            # With OVN's 300 ms alone, a busy machine would look like a dead next hop.
+            timers = f'interface "eth0" {{ min rx interval 2 s; min tx interval 100 ms; multiplier {multiplier}; }};'
             birds[host] = Bird(space, node.home / space, root("product"), address)
             stack.callback(birds[host].stop)
-            birds[host].run(f"router id {address}; protocol device {{}} protocol bfd {{ neighbor {router}; }}")
-        async with asyncio.timeout(PATIENCE):
-            while not all([0 < await flows_through(host) < FLOWS for host in (first, second)]):
-                pass
-            birds[second].stop()  # the host still answers ARP, so only BFD tells
-            while await flows_through(first) < FLOWS:
-                pass
-        assert await flows_through(second) == 0
+            birds[host].run(f"router id {address}; protocol device {{}} protocol bfd {{ {timers} neighbor {router}; }}")
+        for hop in (GATEWAY, SECOND):
+            await wait_for_bfd(hop, "up")
+        for _ in range(IN_A_ROW):
+            assert await flows_through(first, second) == FLOWS
+        for host in (first, second):  # the other one refuses its flows, or keeps silent beyond its rate of ICMP errors
+            assert 0 < await flows_through(host, seconds=3) < FLOWS
+        birds[second].stop()  # the host still answers ARP, so only BFD tells
+        await wait_for_bfd(SECOND, "down")
+        for _ in range(IN_A_ROW):
+            assert await flows_through(first) == FLOWS
 
     agnhost = ["ip", "netns", "exec", Path(site["web"]).name, str(binary("agnhost")), "grpc-health-checking", f"--port={GRPC_PORT}"]
     with subprocess.Popen(agnhost) as server:  # noqa: ASYNC220

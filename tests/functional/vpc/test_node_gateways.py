@@ -17,9 +17,10 @@ from ovnloom.sdk.internal.kernel import netns
 from ovnloom.sdk.testing import FakeCluster, pod
 from tests.agent.node import in_namespace, need_node, sh
 from tests.functional.acl.tracing import Recorder
-from tests.functional.egressgateway.test_packets import attach, control_until, seen_as, service, serving
+from tests.functional.egressgateway.test_packets import attach, control_until, seen_once_as, service, serving
 from tests.functional.ovn.conftest import Open
 from tests.functional.ovn_server import Ovn
+from tests.functional.probes import PATIENCE
 from tests.functional.vpc.site import Site, site
 from tests.plugins.egressgateway.objects import empty
 from tests.plugins.vpc.objects import gateway, manifest, physical
@@ -28,7 +29,7 @@ pytestmark = [pytest.mark.node, pytest.mark.ovn]
 
 ROUTER, FAR, SNAT = ("10.5.204.254", "fd00:5::fe"), ("198.51.100.1", "2001:db8:100::1"), ("10.5.204.150", "fd00:5::150")
 MACS = {"n2": "0a:00:00:00:00:02", "n3": "0a:00:00:00:00:03"}  # of the gateways
-CONNECTIONS = 16
+CONNECTIONS = 24  # that all take one of two gateways happens once in eight million times
 
 
 @contextmanager
@@ -92,28 +93,29 @@ async def test_traffic_leaves_by_the_gateways_that_live(ovn: Ovn, connect: Open)
             nodes.node(number)
         client = attach(nodes, world, "client", "blue")
 
-        def carried_by(*expected: str) -> bool:
-            """Whether all connections of both families work, and pass just these gateways."""
-            for target, source in zip(FAR, SNAT, strict=True):
-                outside("nft", "flush set inet seen senders")
-                if any(seen_as(client, target) != source for _ in range(CONNECTIONS)):
-                    return False
-                senders = outside("nft", "list set inet seen senders")
-                if tuple(node for node, mac in MACS.items() if mac in senders) != expected:
-                    return False
-            return True
-
         def sessions_up() -> int:
             return sum(row["status"] == {"up"} for row in world.rows("BFD").values())
 
+        async def is_carried_by(*gateways: str) -> None:
+            """Waits for BFD. Then all connections of both families must work, and pass just these *gateways*."""
+            await until(lambda: sessions_up() == len(FAR) * len(gateways), f"BFD with {gateways}")
+            nodes.settle()
+            for target, source in zip(FAR, SNAT, strict=True):
+                outside("nft", "flush set inet seen senders")
+                for _ in range(CONNECTIONS):
+                    assert seen_once_as(client, target, PATIENCE) == source
+                senders = outside("nft", "list set inet seen senders")
+                assert tuple(node for node, mac in MACS.items() if mac in senders) == gateways
+
+        nodes.introduce()
         with agent(nodes, world, "n2"):
             second.enter_context(agent(nodes, world, "n3"))
-            await until(lambda: carried_by("n2", "n3"), "traffic through both gateways")
+            await is_carried_by("n2", "n3")
             outside("ip", "link", "set", "eth1-3", "down")
-            await until(lambda: sessions_up() == 2 and carried_by("n2"), "way past the dead link")
+            await is_carried_by("n2")
             outside("ip", "link", "set", "eth1-3", "up")
-            await until(lambda: carried_by("n2", "n3"), "return of the link")
+            await is_carried_by("n2", "n3")
             await asyncio.to_thread(second.close)
-            await until(lambda: sessions_up() == 2 and carried_by("n2"), "way past the stopped agent")
+            await is_carried_by("n2")
             second.enter_context(agent(nodes, world, "n3"))
-            await until(lambda: carried_by("n2", "n3"), "return of the agent")
+            await is_carried_by("n2", "n3")

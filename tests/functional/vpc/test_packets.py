@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from itertools import permutations
+
 import pytest
 
 from ovnloom.core.config import Config
@@ -15,7 +17,7 @@ from tests.agent.node import need_node, sh, wait
 from tests.functional.acl.tracing import Recorder
 from tests.functional.ovn.conftest import Open
 from tests.functional.ovn_server import Ovn
-from tests.functional.vpc.site import Site, answers, site, without_loss
+from tests.functional.vpc.site import Site, answers, answers_once, site, wait_for_answers, without_loss
 from tests.plugins.vpc.objects import Manifest, gateway, manifest, physical
 
 pytestmark = [pytest.mark.node, pytest.mark.ovn]
@@ -79,21 +81,26 @@ async def test_ways_out_and_to_a_peer(ovn: Ovn, connect: Open) -> None:
         router = str(network).partition("/")[0]
         sh("ip", "-n", nodes.outside, "route", "add", LIME, "via", router)
         a, b = start(nodes, world, "a", "lime", f"n{left[0]}"), start(nodes, world, "b", "rose", f"n{left[1]}")
-        wait(lambda: answers(a, "10.67.0.2"), "way to the peer")
-        assert answers(b, "10.66.0.2", tries=5), "and back"
-        for name, namespace in (("c", "default"), ("d", "central")):
-            address = world.get(PODS, name, namespace).metadata.annotations[IP_ADDRESS]
-            space = start(nodes, world, name, namespace, f"n{left[1]}")
-            wait(lambda: answers(a, address), f"way to pod {name} of the default Vpc")  # noqa: B023  # it is asked here
-            assert answers(space, "10.66.0.2", tries=5), "and back, before its way out of the cluster"
-        wait(lambda: answers(a, OUTSIDE), "way to the host outside")
-        assert answers(nodes.outside, router, tries=5)
+        others = [start(nodes, world, name, namespace, f"n{left[1]}") for name, namespace in (("c", "default"), ("d", "central"))]
         start(nodes, world, "e", "lime", f"n{left[1]}")
-        wait(lambda: answers(nodes.outside, FIP), "way in by an OvnFip")
+        nodes.introduce()
+        for node, peer in permutations(("n1", "n2", "n3"), 2):
+            nodes.wait_for_bfd(node, peer, "up")
+        wait(lambda: hosting_chassis(ovn) == f"c{gone}", "port on the first gateway")
+        nodes.settle()
+        assert answers(a, "10.67.0.2"), "the way to the peer"
+        assert answers(b, "10.66.0.2"), "and back"
+        for space, (name, namespace) in zip(others, (("c", "default"), ("d", "central")), strict=True):
+            address = world.get(PODS, name, namespace).metadata.annotations[IP_ADDRESS]
+            assert answers(a, address), f"the way to pod {name} of the default Vpc"
+            assert answers(space, "10.66.0.2"), "and back, before its way out of the cluster"
+        assert answers(a, OUTSIDE), "the way to the host outside"
+        assert answers(nodes.outside, router)
+        assert answers(nodes.outside, FIP), "the way in by an OvnFip"
         nodes.freeze(f"n{gone}")
-        wait(lambda: answers(a, OUTSIDE), "way out by another gateway, without the controller")
-        wait(lambda: answers(nodes.outside, "10.66.0.2"), "way back")
-        wait(lambda: answers(nodes.outside, FIP), "way in by the OvnFip through another gateway")
+        wait_for_answers(a, OUTSIDE, "way out by another gateway, without the controller")
+        wait_for_answers(nodes.outside, "10.66.0.2", "way back")
+        wait_for_answers(nodes.outside, FIP, "way in by the OvnFip through another gateway")
         # the controller hears of it, and lets the port stay there
         wait(lambda: hosting_chassis(ovn) not in ("", f"c{gone}"), "other gateway in the port's status")
         host = hosting_chassis(ovn)
@@ -106,7 +113,7 @@ async def test_ways_out_and_to_a_peer(ovn: Ovn, connect: Open) -> None:
         nodes.thaw(f"n{gone}")
         ovn.nbctl("--wait=hv", "sync")
         # A packet may be lost here: until it notices that it was away, the node still sends ARP with the router's MAC address.
-        wait(lambda: all(answers(a, OUTSIDE) for _ in range(20)), "steady way out after the first gateway is back")
+        wait(lambda: all(answers_once(a, OUTSIDE) for _ in range(20)), "steady way out after the first gateway is back")
         wait(lambda: hosting_chassis(ovn) == host, "port on the gateway that took over")
 
         async def change(node: Manifest) -> None:
@@ -119,7 +126,7 @@ async def test_ways_out_and_to_a_peer(ovn: Ovn, connect: Open) -> None:
         for number in left:
             nodes.wait_for_bfd(f"n{number}", f"n{gone}", "down")
         ovn.nbctl("set", "NB_Global", ".", "options:bfd-mult=100")  # from here on a busy machine must not look like a dead node
-        wait(lambda: answers(nodes.outside, "10.66.0.2"), "way in while the first gateway is down")
+        wait_for_answers(nodes.outside, "10.66.0.2", "way in while the first gateway is down")
         with without_loss(nodes.outside, "10.66.0.2"), without_loss(a, OUTSIDE):
             nodes.boot(f"n{gone}")
             for number in left:

@@ -1,0 +1,45 @@
+"""Shows the limitation ipv6-next-hop-expiry. When this fails with another OVN, remove its row and ``tests/e2e/paths/neighbours.py``."""
+
+from __future__ import annotations
+
+import asyncio
+
+import pytest
+
+from tests.agent.conftest import a_node, bed
+from tests.functional.nat.test_ways import FAR, Site, address, exchange, outside, site
+from tests.plugins.underlay.objects import manifest
+
+__all__ = ["a_node", "bed", "site"]
+pytestmark = [pytest.mark.node, pytest.mark.ovn, pytest.mark.on_demand]
+LIFETIME = 8  # seconds, instead of 300
+
+
+def bindings(site: Site, next_hops: tuple[str, str]) -> list[str]:
+    find = ("ovn-sbctl", f"--db={site.live.ovn.ovn.remote('sb')}", "--bare", "--columns=_uuid", "find", "MAC_Binding")
+    return [site.live.bed.node.run(*find, f'ip="{next_hop}"') for next_hop in next_hops]
+
+
+async def test_of_two_next_hops_in_use_only_that_of_ipv6_expires(site: Site) -> None:
+    next_hops = outside("external", 254)
+    routes = [{"cidr": cidr, "nextHopIP": hop} for cidr, hop in zip(("0.0.0.0/0", "::/0"), next_hops, strict=True)]
+    await site.live.apply(
+        manifest("Vpc", "blue", enableExternal=True, staticRoutes=routes),
+        manifest("Subnet", "inside", vpc="blue", cidrBlock="10.66.0.0/24,fd00:66::/64"),
+    )
+    await site.start("inside", 66, client=5)
+    await site.live.apply(address("shared", "external", 151), manifest("OvnSnatRule", "shared", ovnEip="shared", vpcSubnet="inside"))
+    flows = [await site.flow("client", target) for target in FAR]
+    assert all([await exchange(flow) for flow in flows])
+    site.live.ovn.ovn.nbctl("--wait=hv", "set", "Logical_Router", "blue", f"options:mac_binding_age_threshold={LIFETIME}")
+    before = bindings(site, next_hops)
+    assert all(before)
+
+    for _ in range(10 * LIFETIME):  # a new binding counts as used for one lifetime, so it expires after two
+        for flow in flows:
+            await exchange(flow, 0.5)
+        await asyncio.sleep(0.5)
+        if (after := bindings(site, next_hops)) != before:
+            break
+    assert after[0] == before[0]
+    assert after[1] != before[1]
