@@ -37,10 +37,12 @@ from tests.agent.uplink_checks import (
     unreachable,
 )
 from tests.agent.wire import API, NODE, NODE6, PORT, ROUTER, Wire, ask_api, configure_nic, wire
+from tests.thorough import FULL
 
 pytestmark = pytest.mark.node
 
 IN_OFFICE = UplinkReport("eth0", 1450)
+STEPS = (*TAKING, *GIVING_BACK)
 
 
 @pytest.fixture(autouse=True)
@@ -253,7 +255,7 @@ def waits_for_switch(a_node: Node) -> bool:
     return "triggers:" in a_node.run("ovs-appctl", "-t", f"{a_node.home}/db.ctl", "memory/show")
 
 
-@pytest.mark.parametrize("step", [*TAKING, *GIVING_BACK])
+@pytest.mark.parametrize("step", STEPS if FULL else STEPS[1::2])
 def test_an_agent_that_ends_at_a_step_leaves_a_node_that_is_reached(
     a_node: Node, a_wire: Wire, agents: Callable[[str], int], step: str
 ) -> None:
@@ -271,7 +273,7 @@ def test_an_agent_that_ends_at_a_step_leaves_a_node_that_is_reached(
     asyncio.run(next_agent())
 
 
-@pytest.mark.parametrize("step", ["bridge", "move", "check", "rename back"])
+@pytest.mark.parametrize("step", ["bridge", "move", "check", "rename back"] if FULL else ["move", "rename back"])
 def test_an_agent_that_ends_while_names_are_exchanged_leaves_a_node_that_is_reached(
     a_node: Node, a_wire: Wire, agents: Callable[[str], int], step: str
 ) -> None:

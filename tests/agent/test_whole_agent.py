@@ -9,6 +9,7 @@ from collections.abc import AsyncIterator, Iterator
 from contextlib import asynccontextmanager, suppress
 from dataclasses import replace
 from pathlib import Path
+from socket import create_server
 
 import aiohttp
 import pytest
@@ -24,11 +25,12 @@ from ovnloom.core.plugin_host.plugins import AGENT
 from ovnloom.plugins.nat.model import NODE_GATEWAY, NODE_GATEWAY_LABEL
 from ovnloom.sdk.names import POD_MTU, TUNNEL_ADDRESSES, USERSPACE_DATAPATH
 from tests.agent.conftest import NODE_NOTES, PATIENCE, POD_NOTES, P
-from tests.agent.node import Node, sh, wait
+from tests.agent.node import Node, need_node, sh, wait
 from tests.functional.apiserver import ApiServer, crds
 from tests.functional.apiserver import running as api_server
+from tests.functional.relay import present_namespace, relaying
 
-pytestmark = pytest.mark.node
+pytestmark = [pytest.mark.node, pytest.mark.kube]
 
 PORT = 10665
 MERGE = "application/merge-patch+json"
@@ -38,15 +40,29 @@ def notes(values: dict[str, str]) -> dict[str, dict[str, dict[str, str]]]:
     return {"metadata": {"annotations": {P + key: value for key, value in values.items()}}}
 
 
+@pytest.fixture(scope="module")
+def shared_api() -> Iterator[tuple[ApiServer, int]]:
+    """Gives one API server for all tests, and the network namespace in which it listens."""
+    need_node()
+    with present_namespace() as namespace:
+        for server in api_server():
+            server.install(*crds("subnets", "ips", "provider-networks", "vlans"))
+            yield server, namespace
+
+
 @pytest.fixture
-def api(a_node: Node) -> Iterator[ApiServer]:
-    """On the node, with the Node (without an address yet) and a Subnet."""
-    for server in api_server():
-        server.install(*crds("subnets", "ips", "provider-networks", "vlans"))
+def api(shared_api: tuple[ApiServer, int], a_node: Node) -> Iterator[ApiServer]:
+    """Gives the API server on the node, with a new Node that has no address on the join Subnet yet."""
+    server, namespace = shared_api
+    with create_server(server.address) as listener, relaying(listener, namespace):
         server.request("POST", "/api/v1/nodes", {"metadata": {"name": "node1"}})
         status = {"status": {"addresses": [{"type": "InternalIP", "address": "192.0.2.2"}]}}
         server.request("PATCH", "/api/v1/nodes/node1/status", status, content_type=MERGE)
         yield server
+        for path in ("nodes", "namespaces/default/pods"):
+            server.request("DELETE", f"/api/v1/{path}", {"gracePeriodSeconds": 0})
+        for plural in ("ips", "provider-networks", "vlans"):
+            server.request("DELETE", f"/apis/kubeovn.io/v1/{plural}")
 
 
 @asynccontextmanager

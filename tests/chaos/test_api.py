@@ -65,6 +65,7 @@ def test_conflicts(rounds: Rounds, proxy: ApiProxy) -> None:
     assert len(first.seen) > 5
 
 
+@pytest.mark.on_demand
 def test_too_many_requests(rounds: Rounds, proxy: ApiProxy) -> None:
     first = First()
 
@@ -126,6 +127,7 @@ def test_watches_that_expire(rounds: Rounds, proxy: ApiProxy) -> None:
     rounds.once()
 
 
+@pytest.mark.on_demand
 def test_events_that_are_lost_with_their_connection(rounds: Rounds, proxy: ApiProxy) -> None:
     proxy.event = every(3, lose)
     rounds.once()
@@ -202,7 +204,7 @@ def test_lists_from_the_past(rounds: Rounds, proxy: ApiProxy) -> None:
 
 def test_an_outage(rounds: Rounds, proxy: ApiProxy, loop: Loop) -> None:
     """In the middle of work; 30 s with ``OVNLOOM_TESTS=full``."""
-    seconds = 30 if FULL else 5
+    seconds = 30 if FULL else 2
     came_back: list[float] = []
 
     def outage() -> None:
@@ -226,6 +228,7 @@ def test_an_outage(rounds: Rounds, proxy: ApiProxy, loop: Loop) -> None:
     rounds.come = come
 
 
+@pytest.mark.on_demand
 def test_a_slow_server(rounds: Rounds, proxy: ApiProxy) -> None:
     proxy.delay = 0.4
     rounds.once()

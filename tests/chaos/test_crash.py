@@ -13,8 +13,10 @@ from tests.chaos.conftest import Sides
 from tests.chaos.gate import When
 from tests.chaos.rounds import PATIENCE, Rounds, quiet, settle
 from tests.chaos.scenario import AGAIN, CHANGE, COME, LONE, all_routed, booted
+from tests.thorough import FULL
 
 pytestmark = [pytest.mark.kube, pytest.mark.ovn]
+STRIDE = 1 if FULL else 3  # odd, so that crashes before and after a write take turns
 
 
 class Sweep(Rounds):
@@ -27,7 +29,8 @@ class Sweep(Rounds):
     def every(self) -> None:
         began, rounds = time.monotonic(), 0
         fired: dict[str, int] = {}
-        for number, when in itertools.product(range(1, self.writes + 1), get_args(When)):
+        points = list(itertools.product(range(1, self.writes + 1), get_args(When)))
+        for number, when in points[::STRIDE]:
             rounds += 1
             if self.crash(number, when, absent=number % 2 == 0):
                 assert self.side.gate.fired

@@ -29,6 +29,7 @@ class Raft(Cluster):
         return self.ovn.socket(self.ovn.leader(*(name for name in self.names if self.ovn.socket(name).exists())))
 
 
+@pytest.mark.on_demand
 def test_the_lead_moves_while_pods_come(prepared: Cluster, a_zygote: Zygote, loop: Loop) -> None:
     prepared.restore()
     with programs() as ovn, watching(prepared.api) as watch:

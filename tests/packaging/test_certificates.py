@@ -19,6 +19,7 @@ from tests.functional.apiserver import ApiServer
 from tests.packaging.box import SCRIPTS
 from tests.packaging.chart import find, render, render_anew
 from tests.packaging.test_cleanup import script
+from tests.thorough import FULL
 
 certificates = script("certificates")
 MADE = {
@@ -137,6 +138,7 @@ async def refused(client: Client, words: str, method: str, path: str, body: dict
             await asyncio.sleep(0.05)
 
 
+@pytest.mark.kube
 async def test_what_is_missing_is_made_and_what_is_there_is_kept(here: Installation, tmp_path: Path) -> None:
     async with Client.load(str(here.kubeconfig)) as client:
         for name, (ca, certificate, host) in MADE.items():
@@ -149,6 +151,7 @@ async def test_what_is_missing_is_made_and_what_is_there_is_kept(here: Installat
             assert here.get(name) == made
 
 
+@pytest.mark.kube
 async def test_the_api_server_learns_whom_it_asks(here: Installation, tmp_path: Path) -> None:
     webhook = find(here.manifests, "ValidatingWebhookConfiguration", "kube-ovn-webhook")
     here.apply(webhook)
@@ -167,6 +170,7 @@ async def test_the_api_server_learns_whom_it_asks(here: Installation, tmp_path: 
     assert len(told["rules"]) == len(webhook["webhooks"][0]["rules"])
 
 
+@pytest.mark.kube
 async def test_who_has_the_jobs_token_reads_and_replaces_no_secret(here: Installation, tmp_path: Path) -> None:
     """The one that is there was rendered by an older chart: Argo CD would delete it now."""
     old = {"metadata": {"name": "kube-ovn-tls"}, "type": "Opaque", "data": {"cacert": "YQ==", "cert": "Yg==", "key": "Yw=="}}
@@ -185,6 +189,7 @@ async def test_who_has_the_jobs_token_reads_and_replaces_no_secret(here: Install
     assert kept["data"] == old["data"] and kept["metadata"]["annotations"] == certificates.KEPT["annotations"]
 
 
+@pytest.mark.kube
 async def test_what_nodes_had_in_common_is_kept_for_them(here: Installation, tmp_path: Path) -> None:
     """Of an older version there is kube-ovn-tls, which its nodes have, and no authority of nodes."""
     async with Client.load(str(here.kubeconfig)) as client:
@@ -203,7 +208,10 @@ async def test_what_nodes_had_in_common_is_kept_for_them(here: Installation, tmp
         assert await make(FORMER) == f"no node needs the Secret {FORMER}"
 
 
-@pytest.mark.parametrize("words", [(), ("make",), ("make", "kube-system", "other"), ("show", "kube-system"), ("trust", "kube-system")])
+WRONG_WORDS = [(), ("trust", "kube-system"), ("make",), ("make", "kube-system", "other"), ("show", "kube-system")]
+
+
+@pytest.mark.parametrize("words", WRONG_WORDS if FULL else WRONG_WORDS[:2])
 def test_wrong_words_are_answered_with_the_right_ones(words: tuple[str, ...]) -> None:
     program = ["python", str(SCRIPTS / "certificates.py"), *words]
     done = subprocess.run(program, capture_output=True, text=True, check=False)

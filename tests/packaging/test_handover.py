@@ -72,12 +72,20 @@ def test_a_new_pod_that_gets_no_flows_forwards_with_the_saved_ones_and_is_not_re
     wait_for(old.runs_all)
 
 
-@pytest.mark.parametrize("program", ["ovsdb-server", "ovs-vswitchd", "ovn-controller"])
+@pytest.mark.parametrize(
+    "program",
+    [
+        pytest.param("ovsdb-server", marks=pytest.mark.on_demand),
+        "ovs-vswitchd",
+        pytest.param("ovn-controller", marks=pytest.mark.on_demand),
+    ],
+)
 def test_a_broken_image_gives_the_switch_back(node: SwitchNode, program: str) -> None:
     new = node.start(PATH=node.image_with(program, "exit 1"))
     assert new.status() == 1 and "has ended before this Pod was ready: the old Pod gets the switch back" in new.log.read_text()
 
 
+@pytest.mark.on_demand
 def test_a_pod_that_does_not_become_ready_gives_the_switch_back(node: SwitchNode) -> None:
     new = node.start(NODE_IPS=UNREACHABLE, HANDOVER_TIMEOUT="2")
     assert new.status() == 1 and re.search(r"not ready after \d+ s", new.log.read_text())
@@ -104,8 +112,8 @@ def test_wrong_values_and_a_restart_of_the_old_container_touch_nothing(node: Swi
     ("damage", "reason"),
     [
         (f"truncate -s -20 {SAVED}", "it is damaged"),
-        (f"touch -d '1 hour ago' {SAVED}", "it is older than 10 minutes"),
-        (f"sed -i 's/pod\\x00/dog\\x00/' {SAVED}", "the ports of br-int have other numbers now"),
+        pytest.param(f"touch -d '1 hour ago' {SAVED}", "it is older than 10 minutes", marks=pytest.mark.on_demand),
+        pytest.param(f"sed -i 's/pod\\x00/dog\\x00/' {SAVED}", "the ports of br-int have other numbers now", marks=pytest.mark.on_demand),
     ],
     ids=["cut off", "old", "other ports"],
 )
@@ -125,6 +133,7 @@ def test_a_database_without_its_file_is_taken_over(node: SwitchNode) -> None:
     wait_for(node.reaches_other_pod)
 
 
+@pytest.mark.on_demand
 def test_an_older_open_vswitch_can_convert_the_database(node: SwitchNode) -> None:
     """That of Kube-OVN 1.12 to 1.14 allows three prefixes."""
     wait_for(lambda: len(node.box.run("ovs-vsctl", "--bare", "--columns=prefixes", "list", "Flow_Table").split()) == 4)
@@ -136,6 +145,7 @@ def test_an_older_open_vswitch_can_convert_the_database(node: SwitchNode) -> Non
     node.start().wait_started()
 
 
+@pytest.mark.on_demand
 def test_upgrade_from_the_released_version_and_back(node: SwitchNode) -> None:
     node.owner.end()  # helm rollback: one after the other
     released = node.start(released=True)

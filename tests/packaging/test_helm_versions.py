@@ -30,6 +30,7 @@ def operations(cluster: Cluster) -> set[str]:
     return {entry["operation"] for entry in cluster.get(AGENTS)["metadata"]["managedFields"] if entry["manager"] == "helm"}
 
 
+@pytest.mark.kube
 @pytest.mark.on_demand
 def test_helm_4_upgrades_what_helm_3_installed(cluster: Cluster) -> None:
     cluster.helm(*INSTALL, program=helm3())
@@ -52,6 +53,7 @@ def test_helm_4_upgrades_what_helm_3_installed(cluster: Cluster) -> None:
     assert (cluster.get(SUBNETS)["spec"]["versions"], operations(cluster)) == (wanted, {"Apply"})
 
 
+@pytest.mark.kube
 @pytest.mark.on_demand
 def test_the_manual_resolves_a_conflict_with_kubectl(cluster: Cluster, tmp_path: Path) -> None:
     """`set image` leaves the same owner of fields as `rollout undo`, which needs a controller manager."""

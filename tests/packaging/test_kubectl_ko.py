@@ -19,7 +19,7 @@ from ovnloom.cli.kubectl_ko import cluster
 from ovnloom.cli.kubectl_ko.environment import environment_faults
 from ovnloom.cli.kubectl_ko.errors import CommandError, explain_kubectl
 from ovnloom.cli.kubectl_ko.logs import without_secrets
-from ovnloom.cli.kubectl_ko.main import VERBS, split
+from ovnloom.cli.kubectl_ko.main import VERBS, main, split
 from ovnloom.cli.kubectl_ko.ovn_trace import Question, Sender
 from ovnloom.cli.kubectl_ko.restore import MEMBER_SCRIPT
 from ovnloom.cli.kubectl_ko.switch import RUN_ATTACHED
@@ -70,6 +70,7 @@ def test_it_runs_on_the_oldest_python() -> None:
     assert {name.partition(".")[0] for name in names} <= standard
 
 
+@pytest.mark.on_demand
 def test_types() -> None:
     done = subprocess.run(
         [Path(sys.executable).parent / "mypy", "--config-file=", "--strict", "--python-version=3.10", PROGRAM],
@@ -81,13 +82,24 @@ def test_types() -> None:
 
 
 @pytest.mark.parametrize("verb", VERBS)
-def test_each_verb_has_help(tmp_path: Path, verb: str) -> None:
+def test_each_verb_has_help(tmp_path: Path, verb: str, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]) -> None:
     """Without kubectl, and without a cluster."""
-    done = run(tmp_path, "help", verb)
-    assert (done.returncode, done.stderr) == (0, "")
-    assert done.stdout.startswith(f"usage: kubectl ko {verb}")
+
+    def printed(*words: str) -> str:
+        monkeypatch.setattr(sys, "argv", ["kubectl-ko", *words])
+        try:
+            main()
+        except SystemExit as end:
+            assert not end.code
+        out, err = capsys.readouterr()
+        assert not err
+        return out
+
+    monkeypatch.setenv("PATH", str(tmp_path))
+    text = printed("help", verb)
+    assert text.startswith(f"usage: kubectl ko {verb}")
     if VERBS[verb].own_help:
-        assert run(tmp_path, verb, "--help").stdout == done.stdout
+        assert printed(verb, "--help") == text
 
 
 def test_the_help_names_all_verbs(tmp_path: Path) -> None:
@@ -465,7 +477,7 @@ def backup(box: Box, folder: Path) -> Path:
 
 
 @pytest.mark.ovn
-@pytest.mark.parametrize("members", [(1,), (1, 2, 3)], ids=["one", "three"], indirect=True)
+@pytest.mark.parametrize("members", [(1,), pytest.param((1, 2, 3), marks=pytest.mark.on_demand)], ids=["one", "three"], indirect=True)
 def test_a_backup_is_restored(members: Members, tmp_path: Path) -> None:
     """The database before is kept, northd works again, and the southbound servers went on."""
     file = backup(members.box, tmp_path)
@@ -493,6 +505,7 @@ def test_a_backup_is_restored(members: Members, tmp_path: Path) -> None:
 
 @pytest.mark.ovn
 @pytest.mark.parametrize("members", [(1, 2, 3)], ids=["three"], indirect=True)
+@pytest.mark.on_demand
 def test_the_members_begin_anew_with_what_they_have(members: Members, tmp_path: Path) -> None:
     done = run(tmp_path, "nb", "restore")
     assert done.returncode == 0, done.stderr
@@ -500,7 +513,7 @@ def test_the_members_begin_anew_with_what_they_have(members: Members, tmp_path: 
 
 
 @pytest.mark.ovn
-@pytest.mark.parametrize("short", ["nb", "sb"])
+@pytest.mark.parametrize("short", ["nb", pytest.param("sb", marks=pytest.mark.on_demand)])
 def test_a_database_that_stands_alone(members: Members, tmp_path: Path, short: str) -> None:
     """One master is no cluster. That is no fault."""
     facts = json.loads((tmp_path / "facts.json").read_text())
@@ -571,7 +584,7 @@ def cpu_time(members: Members) -> float:
 
 
 @pytest.mark.ovn
-@pytest.mark.parametrize("last", ["stop", "exchange"])
+@pytest.mark.parametrize("last", [pytest.param("stop", marks=pytest.mark.on_demand), "exchange"])
 def test_whoever_ends_halfway_leaves_everything_as_it_was(members: Members, tmp_path: Path, last: str) -> None:
     """Killed while the server is stopped, or when the new file is in place."""
     members.box.run("ovsdb-tool", "create", "/tmp/db1/ovnnb_db.db.new-1", "/usr/share/ovn/ovn-nb.ovsschema")

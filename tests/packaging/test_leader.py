@@ -111,6 +111,7 @@ async def test_a_single_member_leads_everything(labelled: Labelled) -> None:
 
 @pytest.mark.ovn
 @pytest.mark.parametrize("labelled", [(1, 2, 3)], indirect=True)
+@pytest.mark.on_demand
 async def test_one_of_three_leads_and_another_after_it(labelled: Labelled) -> None:
     members = labelled.members
     async with labelled.labelling():

@@ -43,7 +43,7 @@ class Node:
         return self.box.shell(f"{program} 2>&1", check=False)
 
 
-@pytest.fixture(params=[(1,), (1, 2, 3)], ids=["one member", "three members"])
+@pytest.fixture(params=[(1,), pytest.param((1, 2, 3), marks=pytest.mark.on_demand)], ids=["one member", "three members"])
 def central(request: pytest.FixtureRequest, box: Box, tmp_path: Path) -> Members:
     members = Members(box, tmp_path / "log", request.param, tls=True, extra_relays=1)
     put_certificates(box)
@@ -209,6 +209,7 @@ def test_another_certificate_is_taken_without_a_restart(switch: Box, tmp_path: P
 
 
 @pytest.mark.node
+@pytest.mark.on_demand
 def test_a_node_uses_whichever_relay_it_reaches(box: Box, tmp_path: Path) -> None:
     """It still knows of more relays than there are, as during an upgrade that lowers their number."""
     members = Members(box, tmp_path / "log", (1,), extra_relays=2)

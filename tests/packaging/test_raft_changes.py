@@ -11,7 +11,7 @@ import pytest
 from tests.packaging.box import Box, wait_for
 from tests.packaging.members import Members, put_certificates
 
-pytestmark = pytest.mark.ovn
+pytestmark = [pytest.mark.ovn, pytest.mark.on_demand]
 
 DATABASES = (("nb", "OVN_Northbound", 6641, 6643), ("sb", "OVN_Southbound", 6642, 6644))
 NUMBERS = (1, 2, 3)

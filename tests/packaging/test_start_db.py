@@ -9,6 +9,7 @@ import pytest
 from tests.packaging.box import PATIENCE, Box, wait_for
 from tests.packaging.chart import container, render
 from tests.packaging.members import Members, put_certificates
+from tests.thorough import FULL
 
 pytestmark = pytest.mark.ovn
 
@@ -111,12 +112,12 @@ def test_the_leader_ends(cluster: Members) -> None:
 DAMAGES = {"lost": "rm {file}", "empty": "truncate -s 0 {file}", "damaged": "dd if=/dev/zero of={file} bs=512 count=1 conv=notrunc"}
 
 
-@pytest.mark.parametrize("number", [1, 2])  # the first would create a cluster, were there none
+@pytest.mark.parametrize("number", [1, pytest.param(2, marks=pytest.mark.on_demand)])  # the first would create a cluster, were there none
 def test_a_member_without_its_file_joins_again(cluster: Members, number: int) -> None:
     file = f"/tmp/db{number}/ovnnb_db.db"
-    for name, damage in DAMAGES.items():
+    for name in DAMAGES if FULL else ["damaged"]:
         cluster.end(number)
-        cluster.box.shell(f"rm -f {file}.backup-*; {damage.format(file=file)}")
+        cluster.box.shell(f"rm -f {file}.backup-*; {DAMAGES[name].format(file=file)}")
         cluster.start(number)
         cluster.wait_ready(number)
         # its former identity does not count towards the majority any more
@@ -125,6 +126,7 @@ def test_a_member_without_its_file_joins_again(cluster: Members, number: int) ->
         assert ("backup" in cluster.box.shell(f"ls /tmp/db{number}")) is (name != "lost"), name
 
 
+@pytest.mark.on_demand
 def test_a_dead_member_is_replaced_by_a_new_list_of_members(cluster: Members) -> None:
     cluster.end(3)
     cluster.numbers = (1, 2, 4)
@@ -139,6 +141,7 @@ def test_a_dead_member_is_replaced_by_a_new_list_of_members(cluster: Members) ->
     assert cluster.servers(1) == ["127.0.0.1", "127.0.0.2", "127.0.0.4"]
 
 
+@pytest.mark.on_demand
 def test_the_first_does_not_create_a_cluster_beside_one_without_leader(cluster: Members) -> None:
     cluster.end(1, 3)
     wait_for(lambda: '"connected":false' in cluster.state(2))  # when its own election failed; until then the first would rightly join it
@@ -151,6 +154,7 @@ def test_the_first_does_not_create_a_cluster_beside_one_without_leader(cluster: 
     assert cluster.switches() == ["one"]
 
 
+@pytest.mark.on_demand
 def test_from_one_member_to_three_and_back(box: Box, tmp_path: Path) -> None:
     members = Members(box, tmp_path / "log", (2,))
     members.start(2)
@@ -173,6 +177,7 @@ def northd_is_stopped(members: Members, number: int) -> bool:
 
 
 @pytest.mark.parametrize("numbers", [(2, 1, 3), (1, 2, 3)], ids=["first", "not first"])
+@pytest.mark.on_demand
 def test_two_more_members_wait_for_the_restart_of_the_only_one(box: Box, tmp_path: Path, numbers: tuple[int, ...]) -> None:
     """A Deployment replaces the old pod once the new ones are ready."""
     members = Members(box, tmp_path / "log", (2,))
@@ -195,6 +200,7 @@ def test_two_more_members_wait_for_the_restart_of_the_only_one(box: Box, tmp_pat
     assert "waiting" not in members.box.run("ls", "/tmp/run1")
 
 
+@pytest.mark.on_demand
 def test_the_last_of_three_goes_on_alone(cluster: Members) -> None:
     """Two are gone for good, and with them the majority."""
     cluster.end(2, 3)

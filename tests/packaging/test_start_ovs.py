@@ -112,7 +112,13 @@ def registered(node: Node, tmp_path: Path) -> Node:
     return node
 
 
-def test_a_node_registers(registered: Node) -> None:
+def test_a_node_registers_and_its_bridge_takes_over_the_nic(registered: Node) -> None:
+    check_registration(registered)
+    check_addresses_and_routes(registered)
+    check_who_answers_for_the_tunnels_address(registered)
+
+
+def check_registration(registered: Node) -> None:
     versions = registered.vsctl("get", "Open_vSwitch", ".", "ovs_version", "db_version")
     assert re.fullmatch(r"\d+\.\d+\.\d+\s+\d+\.\d+\.\d+", versions), versions
     ids = registered.vsctl("get", "Open_vSwitch", ".", "external_ids")
@@ -124,7 +130,7 @@ def test_a_node_registers(registered: Node) -> None:
         assert registered.box.run("tail", "-1", f"/var/log/{log}.log")
 
 
-def test_the_bridge_takes_over_the_nic(registered: Node) -> None:
+def check_addresses_and_routes(registered: Node) -> None:
     wait_for(lambda: registered.addresses("br-phy") == ["198.51.100.1/24", "2001:db8::1/64"])
     assert registered.addresses("tun0") == []
     assert registered.vsctl("list-ports", "br-phy") == "tun0"
@@ -133,13 +139,20 @@ def test_the_bridge_takes_over_the_nic(registered: Node) -> None:
     assert registered.addresses("eth0") == ["192.0.2.1/24"]  # the management path is left alone
 
 
-def test_only_the_bridge_answers_for_the_tunnels_address(registered: Node) -> None:
+def check_who_answers_for_the_tunnels_address(registered: Node) -> None:
     """The kernel would answer on the bare NIC, too, and a neighbour that believes it sends its tunnels past the switch."""
     wait_for(lambda: registered.addresses("br-phy"))
     assert registered.box.run("python3", "-c", WHO_HAS) == registered.box.run("cat", "/sys/class/net/br-phy/address")
 
 
-@pytest.mark.parametrize("daemon", ["ovs-vswitchd", "ovsdb-server", "ovn-controller"])
+@pytest.mark.parametrize(
+    "daemon",
+    [
+        "ovs-vswitchd",
+        pytest.param("ovsdb-server", marks=pytest.mark.on_demand),
+        pytest.param("ovn-controller", marks=pytest.mark.on_demand),
+    ],
+)
 def test_a_dead_daemon_is_started_again(registered: Node, daemon: str) -> None:
     other = "ovsdb-server" if daemon == "ovs-vswitchd" else "ovs-vswitchd"
     old, others, controller = registered.pid(daemon), registered.pid(other), registered.pid("ovn-controller")

@@ -110,6 +110,7 @@ def test_backups_are_bounded(box: Box, tmp_path: Path, newer: str) -> None:
     assert len(kept) == 6 and kept[0].endswith("20260106000000-7") and kept[-1].endswith("backup-mine")
 
 
+@pytest.mark.on_demand
 def test_a_cluster_is_converted_when_all_members_are_new(box: Box, tmp_path: Path, newer: str) -> None:
     members = Members(box, tmp_path / "log", (1, 2, 3))
     members.start(1, 2, 3)

@@ -61,6 +61,7 @@ def finish(process: subprocess.Popen[str], seconds: float = 400) -> str:
 
 
 @pytest.mark.parametrize("after", ["certificates, networks", "control plane", "1 nodes registered"])
+@pytest.mark.on_demand
 def test_nothing_is_left_of_a_killed_up(plan: Plan, after: str) -> None:
     starting = loom("up", "--bare", "--nodes", "1", "--name", plan.name)
     assert starting.stdout
@@ -75,6 +76,7 @@ def test_nothing_is_left_of_a_killed_up(plan: Plan, after: str) -> None:
     assert seen(plan) == []
 
 
+@pytest.mark.on_demand
 def test_up_after_a_killed_up_then_up_again_does_nothing(plan: Plan) -> None:
     words = ("up", "--bare", "--nodes", "1", "--name", plan.name)
     starting = loom(*words)

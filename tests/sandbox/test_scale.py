@@ -47,6 +47,7 @@ def test_a_part_can_be_run_alone() -> None:
     assert dict(runs(Choice(parts=("pods",), sizes=(1000,), subnets=(20,)))) == {"pods-20": ["pods", "--sizes", "1000", "--subnets", "20"]}
 
 
+@pytest.mark.on_demand
 def test_the_driver_knows_every_run() -> None:
     """Each run's words are of the driver's command line: it complains only of what is missing."""
     for _, words in runs(Choice()):

@@ -15,7 +15,7 @@ from tests.agent.conftest import Bed, running
 from tests.agent.node import Node, sh
 from tests.functional.cni.conftest import PATIENCE, Runtime
 
-pytestmark = pytest.mark.node
+pytestmark = [pytest.mark.node, pytest.mark.on_demand]  # cnitool has to be built
 
 PORTMAP = {"type": "portmap", "snat": True, "capabilities": {"portMappings": True}}
 BANDWIDTH = {"type": "bandwidth", "capabilities": {"bandwidth": True}}

@@ -12,7 +12,7 @@ from tests.agent.node import sh
 from tests.agent.test_interfaces import ADDRESS_ALONE, MAC, default_routes, device
 from tests.functional.cni.conftest import Runtime
 
-pytestmark = pytest.mark.node
+pytestmark = [pytest.mark.node, pytest.mark.on_demand]  # cnitool has to be built
 
 
 @pytest.mark.parametrize(

@@ -7,6 +7,8 @@ import signal
 from collections.abc import Iterator
 from contextlib import contextmanager
 
+import pytest
+
 from tests.functional.explain.cluster import SYSTEM, Cluster
 
 NOTE = "ovn.kubernetes.io/"
@@ -159,6 +161,7 @@ def test_the_whole_installation(cluster: Cluster) -> None:
         assert problems()[0].startswith("the northbound database does not answer")
 
 
+@pytest.mark.on_demand
 def test_nobody_leads(cluster: Cluster) -> None:
     cluster.pod("before")
     cluster.published("before")
@@ -223,6 +226,7 @@ def test_northd_stands_still(cluster: Cluster) -> None:
         cluster.ovn.northd()
 
 
+@pytest.mark.on_demand
 def test_ovn_controller_hangs_then_loses_its_chassis(cluster: Cluster) -> None:
     cluster.ovn.nbctl("--wait=hv", "sync")
     cluster.ovn.end("ovn-controller", signal.SIGKILL)

@@ -15,7 +15,7 @@ from ovnloom.sandbox.ready import until
 from tests.functional.apiserver import ApiServer, crds, running
 from tests.functional.kube.test_refusals import CRDS
 
-pytestmark = pytest.mark.kube
+pytestmark = [pytest.mark.kube, pytest.mark.on_demand]
 
 BEFORE = "before.example.com"  # their group, so that both can be there
 NOT_CHECKED = "<nil>"  # the field of a remark that rules were left out, for another error

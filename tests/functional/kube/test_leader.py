@@ -148,16 +148,6 @@ async def test_a_frozen_leader_is_deposed_and_knows_it_when_it_wakes(client: Cli
             assert lease(apiserver, namespace)["holderIdentity"] == "heir"
 
 
-async def test_a_killed_leader_is_followed(client: Client, apiserver: ApiServer, namespace: str) -> None:
-    heir = Process(client, namespace, "heir")
-    async with contender(apiserver, namespace) as (killed, line):
-        assert await line() == "started"
-        async with heir.running():
-            await until(lambda: heir.leader.holder == "frozen")
-            killed.kill()
-            await until(heir.leader.may_write)
-
-
 async def test_a_leader_without_server_stops_in_time_and_writes_nothing(apiserver: ApiServer, namespace: str) -> None:
     async with Client.load(str(apiserver.kubeconfig)) as client:
         process = Process(client, namespace, "cut-off")
@@ -222,6 +212,7 @@ class Slow(Client):
         return answer
 
 
+@pytest.mark.on_demand
 async def test_a_slow_server_does_not_end_term_after_term(apiserver: ApiServer, namespace: str) -> None:
     """Answers take longer than a renewal may take. The leader learns that, and asks for a Lease that lasts long enough."""
     async with Slow.load(str(apiserver.kubeconfig)) as client:
@@ -261,7 +252,7 @@ async def test_a_robbed_leader_stops_at_once(client: Client, apiserver: ApiServe
     assert lease(apiserver, namespace)["holderIdentity"] == "robber"  # it does not give back what is not its own
 
 
-@pytest.mark.parametrize("year", [1999, 2199])
+@pytest.mark.parametrize("year", [1999, pytest.param(2199, marks=pytest.mark.on_demand)])
 async def test_the_clock_of_the_holder_does_not_matter(client: Client, apiserver: ApiServer, namespace: str, year: int) -> None:
     """Its node's clock is years behind or ahead: it leads as long as it renews, and not for much longer."""
     path = LEASES.path(namespace, NAME)

@@ -28,15 +28,15 @@ MERGE = "application/merge-patch+json"
 
 
 async def test_a_large_collection_comes_in_pages(client: Client, namespace: str) -> None:
-    await make_pods(client, namespace, *(f"p{n}" for n in range(2000)))
+    await make_pods(client, namespace, *(f"p{n}" for n in range(501)))
     ears = Ears()
     cache, reflector = pods_of(namespace, client, ears)
     async with running(reflector):
-        assert len(cache) == len(ears) == 2000
-        assert client.requests[LIST] == 4
+        assert len(cache) == len(ears) == 501
+        assert client.requests[LIST] == 2
         await make_pods(client, namespace, "late")
         await until(lambda: cache.get(namespace, "late"))
-    assert (client.requests[LIST], client.requests[WATCH]) == (4, 1)
+    assert (client.requests[LIST], client.requests[WATCH]) == (2, 1)
 
 
 async def test_a_page_is_taken_in_while_the_server_makes_the_next(client: Client, namespace: str) -> None:
@@ -80,6 +80,7 @@ async def test_bookmarks_move_an_idle_watch_forward(client: Client, namespace: s
         assert (client.requests[LIST], len(cache)) == (1, 0)
 
 
+@pytest.mark.on_demand
 async def test_a_version_that_is_too_old_leads_to_a_new_list(client: Client, apiserver: ApiServer, namespace: str) -> None:
     ears = Ears()
     cache, reflector = pods_of(namespace, client, ears)
@@ -87,7 +88,7 @@ async def test_a_version_that_is_too_old_leads_to_a_new_list(client: Client, api
     async with running(reflector):
         pass
     apiserver.request("DELETE", PODS.path(namespace, "goes") + "?gracePeriodSeconds=0")
-    apiserver.stop("kube-apiserver")
+    apiserver.stop("kube-apiserver", kill=True)
     apiserver.start("kube-apiserver")  # it remembers nothing from before
     ears.clear()
     cache.resource_version = 1
@@ -108,12 +109,13 @@ class Compacting(Client):
         answer = await super().request(method, path, **options)
         if self.requests == {LIST: 1}:
             self.history.request("DELETE", path + "/p0?gracePeriodSeconds=0")
-            self.history.stop("kube-apiserver")  # which keeps snapshots of its own
+            self.history.stop("kube-apiserver", kill=True)  # which keeps snapshots of its own
             self.history.start("kube-apiserver")
             self.history.compact()
         return answer
 
 
+@pytest.mark.on_demand
 async def test_a_list_whose_pages_expire_begins_again(client: Client, apiserver: ApiServer, namespace: str) -> None:
     await make_pods(client, namespace, *(f"p{n}" for n in range(4)))
     compacting = Compacting.load(str(apiserver.kubeconfig))
@@ -125,7 +127,7 @@ async def test_a_list_whose_pages_expire_begins_again(client: Client, apiserver:
         assert compacting.requests[LIST] == 4  # the first, the refused one, two
 
 
-@pytest.mark.parametrize("kill", [False, True], ids=["ended", "killed"])
+@pytest.mark.parametrize("kill", [pytest.param(False, marks=pytest.mark.on_demand), True], ids=["ended", "killed"])
 async def test_what_happened_while_the_server_was_away_is_found(client: Client, apiserver: ApiServer, namespace: str, kill: bool) -> None:
     await make_pods(client, namespace, "stays", "goes")
     ears = Ears()

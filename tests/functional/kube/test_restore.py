@@ -37,7 +37,7 @@ def served(server: ApiServer, namespace: str) -> dict[str, str]:
 
 @pytest.mark.parametrize(
     ("since", "behind_a_balancer"),
-    [(0, False), pytest.param(80, False, marks=pytest.mark.on_demand), (80, True)],
+    [pytest.param(0, False, marks=pytest.mark.on_demand), pytest.param(80, False, marks=pytest.mark.on_demand), (80, True)],
     ids=["earlier than before", "further than before", "behind a balancer"],
 )
 async def test_a_cache_follows_the_restored_store(own: ApiServer, since: int, behind_a_balancer: bool) -> None:

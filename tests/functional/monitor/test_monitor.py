@@ -147,6 +147,7 @@ def test_one_member_alone(alone: Members) -> None:
     assert scrape.names() - without == {f"kube_ovn_logical_switch_port_{name}" for name in ("binding", "info", "tunnel_key")}
 
 
+@pytest.mark.on_demand
 def test_a_lost_majority_shows(three: Members) -> None:
     three.end(2, 3)
     wait_for(lambda: Scrape(three, 1).value("kube_ovn_ovn_status", component="ovsdb-server-northbound") == 0)
@@ -179,6 +180,7 @@ def test_a_full_disk_shows(box: Box, tmp_path: Path) -> None:
     assert writable(members, 1) == {1}
 
 
+@pytest.mark.on_demand
 def test_a_full_disk_of_one_member_shows_there(box: Box, tmp_path: Path) -> None:
     """The others go on. A leader that could not write would keep its clients: the health check ends it."""
     members = Members(box, tmp_path / "log", (1, 2, 3))

@@ -11,6 +11,7 @@ from typing import Any
 import pytest
 
 from tests.functional.plan.rig import Json, Rig, Rows
+from tests.thorough import FULL
 
 pytestmark = [pytest.mark.ovn, pytest.mark.kube]
 
@@ -156,7 +157,19 @@ def compare(rig: Rig, plan: Json, before: Rows, known: set[str]) -> None:
     assert not list(difference(now(), wanted))
 
 
-@pytest.mark.parametrize("step", STEPS)
+FEWER_STEPS = [
+    "a namespace with a Subnet",
+    "pods",
+    "a NetworkPolicy",
+    "a Service with endpoints",
+    "fewer ports, fewer endpoints",
+    "no NetworkPolicy",
+    "no Service",
+    "no pod",
+]
+
+
+@pytest.mark.parametrize("step", STEPS if FULL else FEWER_STEPS)
 def test_the_plan_is_what_happens(rig: Rig, step: str) -> None:
     verb, objects = STEPS[step]
     plan = rig.quiet(*(["--delete"] if verb == "delete" else []), manifests=objects)
@@ -192,6 +205,7 @@ def test_a_kind_that_the_cluster_lacks(rig: Rig) -> None:
     assert "AdminNetworkPolicy strict (policy.networking.k8s.io/v1alpha1): this cluster does not know the kind; install its CRD" in note
 
 
+@pytest.mark.on_demand
 def test_another_configuration(rig: Rig) -> None:
     rig.kubectl("apply", policy(8080))
     rig.quiet()
@@ -291,6 +305,7 @@ def test_bad_manifests(rig: Rig, text: str, message: str) -> None:
     assert done.returncode == 78 and message in done.stderr and not done.stdout
 
 
+@pytest.mark.on_demand
 def test_places_that_do_not_answer(rig: Rig) -> None:
     done = rig.ovnloom("plan", "-f", str(rig.home / "nowhere.yaml"))
     assert done.returncode == 78 and "nowhere.yaml: No such file or directory" in done.stderr

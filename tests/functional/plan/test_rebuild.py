@@ -123,6 +123,7 @@ def test_a_backup_is_brought_up_to_date(rig: Rig, whole: Rows) -> None:
     assert rig.rows() == now
 
 
+@pytest.mark.on_demand
 def test_a_leader_that_hangs_is_deposed_and_comes_back(rig: Rig, whole: Rows) -> None:
     rig.start()
     rig.quiet()

@@ -36,6 +36,7 @@ def ports(rig: Rig) -> dict[str, str]:
     return {row["name"].removesuffix(".mine"): str(row["addresses"]).partition(" ")[2] for row in rows}
 
 
+@pytest.mark.on_demand
 def test_pods_of_both_stories_are_treated_right(rig: Rig) -> None:
     rig.kubectl("apply", obj("v1", "Namespace", "mine"), subnet("mine", cidrBlock="10.40.0.0/24", namespaces=["mine"]))
     rig.until(lambda: "mine" in str(rig.rows()), lambda: "no switch")

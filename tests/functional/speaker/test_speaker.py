@@ -98,6 +98,7 @@ async def test_the_addresses_of_an_interface_are_announced_while_it_has_them(lab
             await learned(lab.bird, expected)
 
 
+@pytest.mark.on_demand
 async def test_who_types_gobgp_is_answered(lab: Lab) -> None:
     """As in Kube-OVN's speaker, with BIRD's socket where the pod has it."""
     lab.frr.start("192.0.2.1")
@@ -126,6 +127,7 @@ async def test_the_routers_of_the_readme(lab: Lab) -> None:
             await asyncio.to_thread(router.until, {"10.16.0.7/32": "192.0.2.1"}.__eq__, "route to the pod")
 
 
+@pytest.mark.on_demand
 async def test_routes_follow_the_address_of_the_node(lab: Lab) -> None:
     """The session goes on."""
     lab.bird.start("192.0.2.1")
@@ -180,6 +182,7 @@ async def test_a_missing_password_is_named(lab: Lab) -> None:
             await speaker.speak()
 
 
+@pytest.mark.on_demand
 async def test_neighbors_call_a_passive_speaker(lab: Lab) -> None:
     lab.frr.start("192.0.2.1", "timers connect 1")
     async with lab.speaker(subnet(), neighborAddress="192.0.2.3", passivemode=True):
@@ -197,6 +200,7 @@ async def test_ipv6_neighbor_gets_both_families(lab: Lab) -> None:
         assert lab.bird6.routes()["10.16.0.0/16"] == "2001:db8::1"
 
 
+@pytest.mark.on_demand
 async def test_a_neighbor_behind_a_router(lab: Lab) -> None:
     here, _, there = lab.names
     sh("ip", "-n", there, "address", "add", "198.51.100.3/32", "dev", "lo")
@@ -213,6 +217,7 @@ async def test_a_neighbor_behind_a_router(lab: Lab) -> None:
         await becomes(speaker, 1, "kube_ovn_speaker_bfd_peer_up", peer="198.51.100.3")
 
 
+@pytest.mark.on_demand
 async def test_bfd_with_a_router_of_the_same_as(lab: Lab) -> None:
     """On the node's network, FRR speaks BFD for one hop. Another router that is further away changes nothing there."""
     lab.frr.start("192.0.2.1", "remote-as 65001", bfd=True)
@@ -222,6 +227,7 @@ async def test_bfd_with_a_router_of_the_same_as(lab: Lab) -> None:
         await becomes(speaker, 1, "kube_ovn_speaker_bfd_peer_up", peer="192.0.2.3")
 
 
+@pytest.mark.on_demand
 async def test_link_local_neighbor(lab: Lab) -> None:
     """One without its interface is left out, and said."""
     [address] = re.findall(r"inet6 (fe80\S+)/64", sh("ip", "-n", lab.names[1], "-6", "address", "show", "dev", "eth0"))
@@ -238,6 +244,7 @@ async def test_link_local_neighbor(lab: Lab) -> None:
     assert "which interface is this link-local address on?" in told
 
 
+@pytest.mark.on_demand
 async def test_neighbors_follow_the_labels_of_the_node(lab: Lab) -> None:
     lab.bird.start("192.0.2.1")
     lab.frr.start("192.0.2.1")
@@ -273,12 +280,19 @@ async def test_bfd_notices_a_dead_neighbor(lab: Lab) -> None:
     ("router", "settings", "reason"),
     [
         ("", {}, "nothing listens at its TCP port 179"),
-        ("", {"neighborAddress": "192.0.2.88"}, "no host answers at this address"),
-        ("", {"neighborAddress": "203.0.113.9", "ebgpMultihop": 3}, "this node has no route to it"),
+        pytest.param("", {"neighborAddress": "192.0.2.88"}, "no host answers at this address", marks=pytest.mark.on_demand),
+        pytest.param(
+            "", {"neighborAddress": "203.0.113.9", "ebgpMultihop": 3}, "this node has no route to it", marks=pytest.mark.on_demand
+        ),
         ("192.0.2.1", {"neighborAs": 65009}, "its AS number is 65001, not the configured one"),
-        ("192.0.2.1", {"clusterAs": 65009}, "it expects another AS number of us than 65009"),
-        ("192.0.2.1 password two", {"authSecret": "bgp"}, "does not answer at TCP port 179: its password is another one"),
-        ("192.0.2.77", {}, "in its configuration 192.0.2.1 is no neighbour"),
+        pytest.param("192.0.2.1", {"clusterAs": 65009}, "it expects another AS number of us than 65009", marks=pytest.mark.on_demand),
+        pytest.param(
+            "192.0.2.1 password two",
+            {"authSecret": "bgp"},
+            "does not answer at TCP port 179: its password is another one",
+            marks=pytest.mark.on_demand,
+        ),
+        pytest.param("192.0.2.77", {}, "in its configuration 192.0.2.1 is no neighbour", marks=pytest.mark.on_demand),
     ],
 )
 async def test_why_there_is_no_session_is_told_once(lab: Lab, router: str, settings: dict[str, Any], reason: str) -> None:
@@ -296,6 +310,7 @@ async def test_why_there_is_no_session_is_told_once(lab: Lab, router: str, setti
     assert [one["event"] for one in logs if one["log_level"] != "info"] == ["neighbor.not_connected"]
 
 
+@pytest.mark.on_demand
 async def test_a_neighbor_that_comes_back_learns_all(lab: Lab) -> None:
     lab.bird.start("192.0.2.1")
     async with lab.speaker(subnet(), neighborAddress="192.0.2.2") as speaker:
@@ -309,7 +324,9 @@ async def test_a_neighbor_that_comes_back_learns_all(lab: Lab) -> None:
         assert not speaker.history.no_session
 
 
-@pytest.fixture(params=["garbage", "reset", "silence"])
+@pytest.fixture(
+    params=["garbage", pytest.param("reset", marks=pytest.mark.on_demand), pytest.param("silence", marks=pytest.mark.on_demand)]
+)
 def liar(lab: Lab, request: pytest.FixtureRequest) -> Iterator[str]:
     """The address of a neighbour that speaks no BGP."""
     script, address = Path(__file__).with_name("nonsense.py"), "192.0.2.3"
