@@ -76,6 +76,11 @@ class Gateways:
             self._changes.add(task)
             task.add_done_callback(self._changes.discard)
 
+    async def applied(self) -> None:
+        """Waits for the changes of routes that have begun."""
+        if self._changes:
+            await asyncio.wait(set(self._changes))
+
     def _current_gateways(self, port: str, attachment: PublishedAttachment) -> dict[int, str]:
         interface = self._switch.interfaces.get(port)
         said = _said_by(interface.external_ids) if interface else {}

@@ -171,7 +171,7 @@ class Agent:
             routes=self._routes,
             mtu=self._mtu,
             port_ids=self._port_ids,
-            applied=self._applied,
+            applied=self._applied_for,
             get_pod=self._get_pod,
             networks=self.pod_networks,
             metrics=self._metrics,
@@ -214,6 +214,13 @@ class Agent:
             *self._options.left_out,
             *self._plugin_kinds.problems,
         ]
+
+    async def applied(self) -> None:
+        """Waits until all changes that the agent has received are applied to the node and its Pods, or have failed."""
+        await self.host.changes.wait_until(lambda: self._bound)
+        await self.host.applied()
+        await self.pod_networks.applied()
+        await self.gateways.applied()
 
     # the desired state of the node
 
@@ -259,7 +266,7 @@ class Agent:
         self.node_state.pods_changed()
         self.host.traffic_changed() if only_traffic else self.host.changed()
 
-    async def _applied(self, port: str) -> None:
+    async def _applied_for(self, port: str) -> None:
         """Returns when everything that plugins want because of the pod with *port* is applied."""
         if self.pod_states.wants(port):
             await self.host.applied()
@@ -342,7 +349,9 @@ class Agent:
         async with AsyncExitStack() as stack, asyncio.TaskGroup() as tasks:
             callers = Callers(self.client) if self._options.secure else None
             await stack.enter_async_context(
-                health.serving(self._options.port, self._not_ready, self._options.addresses, callers, self._plugin_metrics.text)
+                health.serving(
+                    self._options.port, self._not_ready, self._options.addresses, callers, self._plugin_metrics.text, self.applied
+                )
             )
             self.switch.start()
             stack.push_async_callback(self.switch.stop)

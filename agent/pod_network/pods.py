@@ -112,6 +112,11 @@ class PodNetworks:
         managed.reconciler.recompute()
         return await managed.reconciler.next_pass()
 
+    async def applied(self) -> None:
+        """Waits until each pod has had a pass for its present desired state."""
+        for managed in list(self._managed.values()):
+            await managed.reconciler.applied()
+
     def failed(self, pod: Pod, message: str) -> None:
         """Reports why the ADD of *pod* failed."""
         self._warn(pod, message)

@@ -70,6 +70,11 @@ class Reconciler:
             return "its network namespace is gone"
         return self.error or ("" if self._passes_ended > begun else "the pod has lost its port")
 
+    async def applied(self) -> None:
+        """Waits for the passes that are running or due. Unlike ``next_pass`` it causes none."""
+        last = self._passes_begun + self._notified.is_set()
+        await self._passes.wait_until(lambda: self._passes_ended >= last or self._task.done())
+
     def stop(self) -> asyncio.Task[None]:
         """Nothing is written in the pod when the task has ended."""
         self._task.cancel()

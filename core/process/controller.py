@@ -20,6 +20,7 @@ import structlog
 from prometheus_client import REGISTRY, CollectorRegistry
 
 from ovnloom.core.base.limits import MAX_COMPARISONS
+from ovnloom.core.base.wait import Signal
 from ovnloom.core.config import Config
 from ovnloom.core.engine.batch import Batch
 from ovnloom.core.engine.engine import Engine
@@ -121,6 +122,8 @@ class Controller:
         self._synced = False
         self._work = asyncio.Event()
         self._woken_at = 0.0
+        self._reconciling = False
+        self._progress = Signal()
         self._leading: list[asyncio.Task[None]] = []
         self._tasks: set[asyncio.Task[Any]] = set()
         self._own_changes: set[str] = set()
@@ -134,7 +137,7 @@ class Controller:
             stack.push_async_callback(self.client.close)
             callers = Callers(self.client) if self.options.secure else None
             await stack.enter_async_context(
-                health.serving(self.options.port, self.unready, self.options.addresses, callers, self.plugin_metrics.text)
+                health.serving(self.options.port, self.unready, self.options.addresses, callers, self.plugin_metrics.text, self.applied)
             )
             await retry_until_answered("the kinds", lambda: crds.check(self.client, self.kinds))
             probe = 4.0 if "," in self.options.nb else 10.0  # a Raft leader that is silent for twice as long has been replaced
@@ -169,6 +172,12 @@ class Controller:
         if self._session is None or not self._session.connected:
             lacking.append(f"no connection to the northbound database at {self.options.nb}")
         return lacking
+
+    async def applied(self) -> None:
+        """Waits until this process leads, and has committed and published all changes that it has received. Statuses may follow later."""
+        await self._progress.wait_until(lambda: bool(self._leading) and not self._work.is_set() and not self._reconciling)
+        if self._tasks:
+            await asyncio.wait(set(self._tasks))
 
     def _answer_webhook(self, body: bytes, *, refuse: bool = False) -> bytes:
         view = View(
@@ -210,6 +219,7 @@ class Controller:
             if clock() - committed_at < BATCH_WINDOW:
                 await asyncio.sleep(BATCH_WINDOW)  # under load: what comes meanwhile is part of the next transaction
             self._work.clear()
+            self._reconciling = True
             self.kube_ovn_metrics.waits.observe(clock() - self._woken_at)
             while self.engine.busy:
                 started_at = clock()
@@ -231,6 +241,8 @@ class Controller:
                 await asyncio.sleep(0)
             self.approvals.ask(self.leader.lease)
             self.publishing.wake_for_statuses()
+            self._reconciling = False
+            self._progress.changed()
 
     async def _commit(self, batch: Batch) -> list[committer.UnitResult]:
         before = self.session.requests

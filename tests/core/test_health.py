@@ -56,6 +56,20 @@ async def test_without_addresses_all_answer() -> None:
         assert "python_info" in (await get(f"http://127.0.0.1:{port}/metrics"))[1]
 
 
+async def test_sync_waits_for_pending_changes(monkeypatch: pytest.MonkeyPatch) -> None:
+    port, done = free_port(), asyncio.Event()
+    monkeypatch.setattr(health, "SYNC_SECONDS", 0.05)
+
+    async def applied() -> None:
+        await done.wait()
+
+    async with health.serving(port, list, ["127.0.0.1"], applied=applied):
+        status, message = await get(f"http://127.0.0.1:{port}/sync")
+        assert status == 503 and "pending" in message
+        done.set()
+        assert await get(f"http://127.0.0.1:{port}/sync") == (200, "ok\n")
+
+
 async def test_only_the_given_addresses_answer_and_they_may_come_later() -> None:
     port = free_port()
     async with health.serving(port, list, ["127.0.0.1", "192.0.2.77", "2001:db8::77"]):
