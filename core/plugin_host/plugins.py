@@ -121,16 +121,11 @@ class _Registry(pluggy.PluginManager):
     _marked: ClassVar[dict[type, frozenset[str]]] = {}
 
     def parse_hookimpl_opts(self, plugin: object, name: str) -> pluggy.HookimplOpts | None:
-        made_of, mark = type(plugin), f"{PROJECT}_impl"
+        made_of = type(plugin)
         if made_of not in self._marked:
+            mark = f"{PROJECT}_impl"
             self._marked[made_of] = frozenset(name for name in dir(made_of) if hasattr(inspect.getattr_static(made_of, name), mark))
-        if name in vars(plugin):
-            return super().parse_hookimpl_opts(plugin, name)
-        if name not in self._marked[made_of]:
-            return None
-        method = vars(made_of).get(name)
-        options = getattr(method, mark, None) if inspect.isfunction(method) else None
-        return options or super().parse_hookimpl_opts(plugin, name)
+        return super().parse_hookimpl_opts(plugin, name) if name in self._marked[made_of] or name in vars(plugin) else None
 
     def check_signatures(self, hooks: type) -> None:
         """Raises ``PluginValidationError`` for an unknown hook or parameter. pluggy's own messages do not name the right ones."""
