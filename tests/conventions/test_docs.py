@@ -13,6 +13,8 @@ from ovnloom.core.config import ClusterConfig, Config
 from ovnloom.core.plugin_host import loading, plugins
 from ovnloom.sdk.conventions import settings_faults
 from tests.conventions import repository, rules
+from tests.e2e.paths import limitations
+from tests.e2e.paths.case import Limitation
 
 PAGES = [path for path in repository.files() if path.suffix == ".md"]
 every_page = pytest.mark.parametrize("page", PAGES, ids=str)
@@ -110,6 +112,21 @@ def test_differences_are_complete_lines() -> None:
     rows = [row for table in tables for row in table]
     assert len({row[0] for row in rows}) == len(rows)
     assert all(len(row) == 4 and all(row) for row in rows)
+
+
+def test_limitations_are_complete_rows() -> None:
+    header = "| name | symptom | datapath | how you are told | what to do |"
+    rows = []
+    for part in repository.text("docs/limitations.md").split(header)[1:]:
+        rows += repository.table(header + part)[1:]
+    assert all(len(row) == 5 and all(row) and row[2] in ("kernel", "userspace", "both") for row in rows)
+    told = {row[0].strip("`"): row[3] for row in rows}
+    assert len(told) == len(rows)
+    for limitation in vars(limitations).values():
+        if isinstance(limitation, Limitation):
+            assert (told[limitation.name] == "**silent**") == (not limitation.warning), limitation.name
+    for path in repository.python("tests"):
+        assert set(re.findall(r"\blimitation(?: |=\")(\w+-[\w-]+)", repository.text(path))) <= told.keys(), path
 
 
 def test_fragments() -> None:

@@ -4,22 +4,27 @@ from __future__ import annotations
 
 import argparse
 import ipaddress
+import re
 import subprocess
 import sys
+import time
+import warnings
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from contextlib import contextmanager, suppress
 from dataclasses import dataclass
+from datetime import datetime
 from functools import partial
 from http import HTTPStatus
-from itertools import product
 from pathlib import Path
 
 from ovnloom.sandbox import cluster as sandbox
+from ovnloom.sandbox import datacentre
 from ovnloom.sandbox.command import CommandFailed, run
 from ovnloom.sandbox.container import Machine
 from ovnloom.sandbox.plan import Plan, management, management6, number_of
 from ovnloom.sandbox.ready import TooLate, until
 from ovnloom.sandbox.settings import RUNTIME
+from tests.e2e import settling
 from tests.e2e.api import Api, Json, api_of
 
 AGNHOST = "registry.k8s.io/e2e-test-images/agnhost:2.56"
@@ -28,7 +33,8 @@ TOOLS = "docker.io/ovnloom/ovnloom:dev"  # the product's image: it has Python an
 SYSTEM = "kube-system"
 PORT = 8080
 PATIENCE = 180.0  # seconds: the machine may be busy
-REFUSED = 7  # as curl says it
+ROUTE_RELOAD = 1.0  # seconds around the change of a port in which its link changes too
+IN_A_ROW = 3  # requests that all have to succeed
 SELECTORS = argparse.ArgumentParser(exit_on_error=False)
 SELECTORS.add_argument("-l", "--selector", default="")
 SELECTORS.add_argument("--field-selector", default="")
@@ -44,6 +50,9 @@ class Pod:
     addresses: Mapping[str, str]
     mac: str
     uid: str
+
+
+Client = Pod | str  # or the name of a node, of a host in the data centre, or "out"
 
 
 @dataclass(frozen=True, slots=True)
@@ -172,23 +181,9 @@ class Cluster:
         going = "--field-selector=status.phase=Terminating"
         self.eventually(lambda: not self.all("namespace", "", going), "end of the namespaces of other tests", 120)
 
-    def forwarded(self, namespace: str) -> None:
-        """Returns when kube-proxy, on every node, forwards to the endpoints of all Services of *namespace*.
-
-        It writes its rules some time after the pods are Ready. Until then a node refuses.
-        """
-        specs = [service["spec"] for service in self.all("service", namespace)]
-        for node, spec in product(self.plan.nodes, specs):
-            for address in spec["clusterIPs"]:
-                request = curl(address, spec["ports"][0]["port"], seconds=5)
-                self.eventually(partial(self._forwards, node, request), f"rules of kube-proxy on {node} for {address}")
-
-    def _forwards(self, node: str, request: Iterable[str]) -> bool:
-        try:
-            self.on(node, *request)
-        except CommandFailed as failed:
-            return failed.code != REFUSED
-        return True
+    def settle(self, *namespaces: str) -> None:
+        """Waits until all changes so far have reached the nodes, also those of the Services in *namespaces*."""
+        settling.settle(self, *namespaces)
 
     def steady(self) -> None:
         """Returns when every pod of the product is Ready and every node is."""
@@ -202,9 +197,9 @@ class Cluster:
 
     def inside(self, pod: Pod, *argv: str, timeout: float = 120.0) -> str:
         """Runs *argv* in *pod*; what it printed. Raises ``CommandFailed``."""
-        return self._exec(self.get("pod", pod.name, pod.namespace), argv, timeout)
+        return self.in_container(self.get("pod", pod.name, pod.namespace), *argv, timeout=timeout)
 
-    def _exec(self, pod: Json, argv: Sequence[str], timeout: float = 120.0) -> str:
+    def in_container(self, pod: Json, *argv: str, timeout: float = 120.0) -> str:
         return run(self.exec_argv(pod, argv), timeout=timeout)
 
     def exec_argv(self, pod: Json, argv: Sequence[str]) -> list[str]:
@@ -230,6 +225,76 @@ class Cluster:
         """Runs *argv* on a host that is not in the cluster."""
         return run(self.outside_argv(*argv), timeout=120)
 
+    # Verdicts on packets. Call ``settle`` first: nothing here waits for a change, and one failure is final.
+
+    def answers(self, client: Client, request: Sequence[str], times: int = IN_A_ROW) -> list[str]:
+        """Runs *request* so many *times* in a row, and returns what it printed each time. Fails the test unless all succeed."""
+        script = f'for attempt in $(seq {times}); do "$@" || {{ echo "in attempt $attempt" >&2; exit 1; }}; printf "\\0"; done'
+        try:
+            return self._run_at(client, "sh", "-c", script, "sh", *request).split("\0")[:-1]
+        except CommandFailed as failed:
+            raise AssertionError(f"{client}: {' '.join(request)}\n{failed.output}") from None
+
+    def answer(self, client: Client, request: Sequence[str]) -> str:
+        """Returns the answer to *request*, which has to be the same each time."""
+        answers = self.answers(client, request)
+        assert len(set(answers)) == 1, answers
+        return answers[0]
+
+    def hostname(self, client: Client, address: str, port: int = PORT) -> str:
+        """Returns the name of the agnhost that *client* reaches."""
+        return self.answer(client, curl(address, port, "hostname"))
+
+    def source(self, client: Client, address: str, port: int = PORT) -> str:
+        """Returns the address with which an agnhost sees *client*."""
+        sources = {answer.rpartition(":")[0].strip("[]") for answer in self.answers(client, curl(address, port, "clientip"))}
+        assert len(sources) == 1, sources
+        return sources.pop()
+
+    def pings(self, client: Client, address: str, *options: str) -> str:
+        """Fails the test if one ping is lost. Returns what ping printed."""
+        return "".join(self._datagrams(client, ("ping", "-n", "-c", "1", "-W", "10", *options, address)))
+
+    def dig(self, client: Pod, *question: str) -> list[str]:
+        """Returns the records of a DNS answer. Fails the test if one query is lost."""
+        answers = set(self._datagrams(client, ("dig", "+short", "+tries=1", "+time=10", *question)))
+        assert len(answers) == 1, answers
+        return answers.pop().splitlines()
+
+    def _datagrams(self, client: Client, request: Sequence[str]) -> list[str]:
+        """Other tests start Pods meanwhile. A loss at that very moment is a known failure: it is reported, and the series begins anew."""
+        began = time.time()
+        try:
+            return self.answers(client, request)
+        except AssertionError:
+            if not any(abs(moment - began) < ROUTE_RELOAD for moment in self.route_reloads()):
+                raise
+        warnings.warn(f"known failure tunnel-route-reload: {' '.join(request)}", stacklevel=3)
+        return self.answers(client, request)
+
+    def route_reloads(self) -> list[float]:
+        """Returns when switches with the userspace datapath got or lost ports, and so had the limitation tunnel-route-reload."""
+        moments = []
+        for node in self.plan.containers:
+            log = self.on(node, "tail", "-n", "1000", "/var/log/openvswitch/ovs-vswitchd.log")
+            for stamp in re.findall(r"(?m)^(\S+?)\|.*: (?:added|deleted) interface ", log):
+                moments.append(datetime.fromisoformat(stamp).timestamp())
+        return moments
+
+    def is_blocked(self, client: Client, request: Sequence[str]) -> bool:
+        """Runs *request*, which should give up soon, several times at once. Returns whether all fail."""
+        script = f'command -v "$1" >/dev/null || exit; for _ in $(seq {IN_A_ROW}); do "$@" >/dev/null 2>&1 && echo passed & done; wait'
+        return not self._run_at(client, "sh", "-c", script, "sh", *request)
+
+    def _run_at(self, client: Client, *argv: str) -> str:
+        if isinstance(client, Pod):
+            return self.inside(client, *argv)
+        if client in self.plan.nodes:
+            return self.on(client, *argv)
+        if client == "out":
+            return self.outside(*argv)
+        return run(datacentre.on_host(self.plan, client, *argv), timeout=120)
+
     @contextmanager
     def web_outside(self, port: int) -> Iterator[None]:
         """There a web server answers with the address that it sees. Tests that run side by side need different ports."""
@@ -246,10 +311,16 @@ class Cluster:
 
     def northbound(self, *arguments: str) -> str:
         """``ovn-nbctl`` where the database is."""
+        return self._in_central("ovn-nbctl", *arguments)
+
+    def southbound(self, *arguments: str) -> str:
+        return self._in_central("ovn-sbctl", *arguments)
+
+    def _in_central(self, program: str, *arguments: str) -> str:
         members = self.all("pod", SYSTEM, "--selector=app=ovn-central", "--field-selector=status.phase=Running")
         if not members:
-            raise CommandFailed(["ovn-nbctl", *arguments], -1, "no pod of ovn-central runs")
-        return self._exec(members[0], ("ovn-nbctl", "--no-leader-only", "--bare", *arguments))
+            raise CommandFailed([program, *arguments], -1, "no pod of ovn-central runs")
+        return self.in_container(members[0], program, "--no-leader-only", "--bare", *arguments)
 
     def ports(self, namespace: str) -> set[str]:
         """Names of the ports of the pods of *namespace*."""
@@ -326,10 +397,10 @@ def url(address: str, port: int, path: str = "") -> str:
 
 
 def curl(address: str, port: int, path: str = "", *, seconds: int = 20) -> tuple[str, ...]:
-    """The words of a request that fails when nobody answers within so many *seconds*: other nodes hear of a new pod a little later."""
+    """The words of a request that fails when nobody answers within so many *seconds*."""
     return ("curl", "-sS", "-g", "--fail", "-m", str(seconds), url(address, port, path))
 
 
 def ping(address: str, *options: str, seconds: int = 60) -> tuple[str, ...]:
-    """Asks until there is an answer; fails when there is none within so many *seconds*."""
+    """Asks until there is an answer, at most for so many *seconds*. That is no verdict on a path: see ``Cluster.pings``."""
     return ("ping", "-n", "-c", "1", "-i", "0.2", "-w", str(seconds), *options, address)

@@ -14,10 +14,12 @@ import pytest
 from ovnloom.sandbox.paths import default_cache
 from ovnloom.sandbox.plan import Plan, load_plan
 from tests.e2e.cluster import Cluster, namespace_spec
+from tests.e2e.multus import install_kind
 from tests.thorough import FULL
 
 HERE = Path(__file__).parent
-collect_ignore = [] if FULL else ["test_alerts.py", "test_on_the_wire.py", "test_outages.py"]  # each takes five to ten minutes
+LONG = ["test_alerts.py", "test_on_the_wire.py", "test_outages.py"]  # each takes five to ten minutes
+collect_ignore = [] if FULL else LONG
 # Files whose tests stop nothing, change nothing of others, and do not mind if others come and go: they run side by side.
 # A test of such a file that is different has the mark `alone`.
 SIDE_BY_SIDE = {
@@ -77,6 +79,7 @@ def cluster() -> Cluster:
         (pytest.fail if os.environ.get("CI_NO_SKIP") == "1" else pytest.skip)("no bed is up: ./loom up (its name in $OVNLOOM_BED)")
     found = Cluster(bed)
     found.steady()
+    install_kind(found)
     return found
 
 

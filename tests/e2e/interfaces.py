@@ -7,7 +7,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from dataclasses import dataclass
 
-from tests.e2e.cluster import TOOLS, Cluster, Json, Pod, namespace_spec, ping, pod_spec, subnet_spec
+from tests.e2e.cluster import TOOLS, Cluster, Json, Pod, namespace_spec, pod_spec, subnet_spec
 from tests.e2e.multus import GROUP, KIND, PLURAL, PROGRAM, multus
 
 NAMESPACE = "e2e-interfaces"
@@ -72,10 +72,11 @@ class Neighbours:
     addresses: Mapping[str, Sequence[str]]
 
     def talk(self) -> None:
-        """Raises ``CommandFailed`` if *a* does not reach *b* by one of its interfaces, in one of the cluster's address families."""
+        """Fails if *a* does not reach *b* by one of its interfaces, in one of the cluster's address families."""
+        self.cluster.settle()
         for interface, addresses in self.addresses.items():
             for address in addresses:
-                self.cluster.inside(self.a, *ping(address, "-I", interface))
+                self.cluster.pings(self.a, address, "-I", interface)
 
 
 @contextmanager

@@ -6,6 +6,7 @@ import json
 import os
 from collections.abc import Iterator
 from contextlib import ExitStack, contextmanager
+from functools import partial
 from pathlib import Path
 
 from ovnloom.sandbox import pki
@@ -24,12 +25,18 @@ RULES = [
 ]
 
 
+def install_kind(cluster: Cluster) -> None:
+    """Installs the CRD of NetworkAttachmentDefinitions. It stays, because the controller takes up to half a minute to notice a new kind."""
+    crd = crd_spec(GROUP, "v1", KIND, PLURAL, "Namespaced")
+    cluster.kubectl("apply", "--server-side", "--validate=false", "-f", "-", stdin=json.dumps(crd))
+    cluster.eventually(partial(cluster.api.serves, crd["metadata"]["name"]), "the kind NetworkAttachmentDefinition")
+
+
 @contextmanager
 def multus(cluster: Cluster) -> Iterator[None]:
     """The kind that Multus brings, and Multus itself if the caller has one. All new pods of the cluster then go through it."""
     with ExitStack() as cleanup:
-        cluster.create(crd_spec(GROUP, "v1", KIND, PLURAL, "Namespaced"))
-        cleanup.callback(cluster.delete, "crd", f"{PLURAL}.{GROUP}")
+        install_kind(cluster)
         if PROGRAM:
             kubeconfig = _account(cluster, cleanup)
             for node in cluster.plan.nodes:

@@ -2,15 +2,16 @@
 
 from __future__ import annotations
 
+import json
 from collections.abc import Iterator
 
 import pytest
 
-from ovnloom.sandbox.command import CommandFailed
 from ovnloom.sandbox.plan import OUTSIDE, management
-from tests.e2e.cluster import AGNHOST, Cluster, Json, Pod, crd_spec, curl, pod_spec
+from tests.e2e.cluster import AGNHOST, Cluster, Json, crd_spec, curl, pod_spec
 
 WEB = 9104
+RESOLVERS = "dnsnameresolvers.kubeovn.io"
 GROUP, KIND, PLURAL = "policy.networking.k8s.io", "AdminNetworkPolicy", "adminnetworkpolicies"
 
 
@@ -48,17 +49,20 @@ def test_a_domain_is_allowed_and_all_else_is_not(cluster: Cluster, namespace: st
     address = management(OUTSIDE)
     cluster.create(*named(namespace, address))  # before anybody asks for it: the cluster's DNS would remember that there is none
     (pod,) = cluster.run_pods(namespace, pod_spec(namespace, "client", image=AGNHOST))
-    assert reaches(cluster, pod, address)
+    cluster.settle()
+    assert cluster.answer(pod, curl(address, WEB))
     cluster.create(policy("rest", 20, namespace, "Deny", {"networks": [f"{address}/32"]}))
-    cluster.eventually(lambda: not reaches(cluster, pod, address), "a policy of a kind that is new to the cluster")
+    wait_for_status(cluster, "rest")  # the kind is new to the cluster
+    cluster.settle()
+    assert cluster.is_blocked(pod, curl(address, WEB, seconds=2))
     cluster.create(policy("shop", 10, namespace, "Allow", {"domainNames": [f"shop.{namespace}.svc.cluster.local"]}))
-    cluster.eventually(lambda: reaches(cluster, pod, address), "the address of the domain")
+    cluster.eventually(lambda: any(address in json.dumps(each.get("status")) for each in cluster.all(RESOLVERS)), "the domain's address")
+    cluster.settle()
+    assert cluster.answer(pod, curl(address, WEB))
     cluster.delete(f"{PLURAL}.{GROUP}", "shop")
-    cluster.eventually(lambda: not reaches(cluster, pod, address), "the end of the policy")
+    cluster.settle()
+    assert cluster.is_blocked(pod, curl(address, WEB, seconds=2))
 
 
-def reaches(cluster: Cluster, pod: Pod, address: str) -> bool:
-    try:
-        return bool(cluster.inside(pod, *curl(address, WEB, seconds=5)))
-    except CommandFailed:
-        return False
+def wait_for_status(cluster: Cluster, name: str) -> None:
+    cluster.eventually(lambda: bool(cluster.get(f"{PLURAL}.{GROUP}", name).get("status")), f"the status of {name}")

@@ -7,7 +7,8 @@ from collections.abc import Callable, Iterator, Mapping
 
 import pytest
 
-from tests.e2e.cluster import PORT, Cluster, Json, curl, pod_of, pod_spec, subnet_spec
+from tests.e2e.cluster import Cluster, Json, pod_of, pod_spec, subnet_spec
+from tests.thorough import sample
 
 OF_TESTS = re.compile("e2e-|-[0-9a-f]{6}-")  # the second: Pods of `kubectl ko diagnose`, which may run beside these tests
 OwnSubnet = Callable[[], str]
@@ -42,8 +43,7 @@ def untouched(cluster: Cluster) -> Iterator[None]:
     yield
     cluster.eventually(lambda: rows(cluster) == before, "the same rows as before")
     first, second = (pod_of(cluster.get("pod", name, "default")) for name in ("a1", "a2"))
-    request = curl(second.addresses["4"], PORT, "hostname")
-    cluster.eventually(lambda: cluster.inside(first, *request) == "a2", "an answer of a2 to a1")  # a busy switch may lose some packets
+    assert cluster.hostname(first, second.addresses["4"]) == "a2"
 
 
 def rows(cluster: Cluster) -> set[str]:
@@ -54,7 +54,7 @@ def rows(cluster: Cluster) -> set[str]:
     return {name for name in names if not OF_TESTS.search(name) and name.rpartition(".")[2] in (name, "default", "kube-system")}
 
 
-@pytest.mark.parametrize("case", SUBNETS)
+@pytest.mark.parametrize("case", sample(SUBNETS, "overlap"))
 def test_bad_subnet(cluster: Cluster, own_subnet: OwnSubnet, case: str) -> None:
     cidr, more, words = SUBNETS[case]
     name = own_subnet()
@@ -66,7 +66,7 @@ def test_bad_subnet(cluster: Cluster, own_subnet: OwnSubnet, case: str) -> None:
     cluster.delete("subnet", name)
 
 
-@pytest.mark.parametrize("case", PODS)
+@pytest.mark.parametrize("case", sample(PODS, "in use", "match syntax"))
 def test_bad_annotation(cluster: Cluster, namespace: str, case: str) -> None:
     """The pod waits with its reason; when the annotation is put right on a new pod of that name, it runs."""
     key, value, words = PODS[case]

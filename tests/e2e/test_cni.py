@@ -7,7 +7,8 @@ import shlex
 
 import pytest
 
-from tests.e2e.cluster import AGNHOST, Cluster, Json, curl, pod_spec
+from tests.e2e.cluster import AGNHOST, Cluster, Json, pod_spec
+from tests.thorough import on_demand
 
 MANY = 20
 SOCKET = "/run/openvswitch/kube-ovn-daemon.sock"
@@ -96,6 +97,7 @@ def test_version(cluster: Cluster) -> None:
     assert "1.0.0" in answer["supportedVersions"]
 
 
+@on_demand  # test_pods.py starts many on all nodes
 def test_many_pods_of_a_node_at_once(cluster: Cluster, namespace: str) -> None:
     """On one node. Each has an address of its own; when they are deleted, nothing of them stays on the node."""
     pods = cluster.run_pods(namespace, *(pod_spec(namespace, f"p{number}", node="node1") for number in range(MANY)))
@@ -118,7 +120,8 @@ def test_a_host_port_answers_to_others_and_to_the_node_itself(cluster: Cluster, 
     spec = pod_spec(namespace, "web", node="node1", image=AGNHOST)
     spec["spec"]["containers"][0]["ports"] = [{"containerPort": 8080, "hostPort": 8089}]
     cluster.run_pods(namespace, spec)
-    request = curl(cluster.node_address("node1", "4"), 8089, "hostname")
-    assert [cluster.on(node, *request) for node in ("node2", "node1")] == ["web", "web"]
+    cluster.settle()
+    for node in ("node2", "node1"):
+        assert cluster.hostname(node, cluster.node_address("node1", "4"), 8089) == "web"
     cluster.delete("pod", "web", namespace=namespace)
     cluster.eventually(lambda: "8089" not in cluster.on("node1", "iptables-save", "-t", "nat"), "end of the host port")

@@ -26,8 +26,7 @@ def status(cluster: Cluster) -> Json:
 
 def seen_as(cluster: Cluster, client: Pod, family: str) -> set[str]:
     """Of 20 connections, which all have to work."""
-    request = " ".join(f"'{word}'" for word in curl(address(family, OUTSIDE), PORT))
-    return set(cluster.inside(client, "sh", "-ec", f"for _ in $(seq 20); do {request}; echo; done").split())
+    return set(cluster.answers(client, curl(address(family, OUTSIDE), PORT), times=20))
 
 
 def external_addresses(cluster: Cluster, family: str) -> set[str]:
@@ -59,6 +58,7 @@ def client(cluster: Cluster) -> Iterator[Pod]:
         )
         [pod] = cluster.run_pods(NAME, pod_spec(NAME, "client", node="node1", image=TOOLS, command=("sleep", "inf")))
         cluster.wait("condition=Ready", "vpc-egress-gateways/out", namespace=NAME)
+        cluster.settle()
         with cluster.web_outside(PORT):
             yield pod
     finally:
@@ -69,7 +69,7 @@ def client(cluster: Cluster) -> Iterator[Pod]:
 
 def test_a_host_outside_sees_both_replicas(cluster: Cluster, client: Pod, family: str) -> None:
     assert len(set(status(cluster)["workload"]["nodes"])) == 2
-    cluster.eventually(lambda: seen_as(cluster, client, family) == external_addresses(cluster, family), "traffic by both replicas")
+    assert seen_as(cluster, client, family) == external_addresses(cluster, family)
 
 
 def test_traffic_goes_on_while_replicas_go_and_come(cluster: Cluster, client: Pod) -> None:
@@ -79,6 +79,6 @@ def test_traffic_goes_on_while_replicas_go_and_come(cluster: Cluster, client: Po
     assert seen_as(cluster, client, family) <= {address(family, number) for number in REPLICAS}
     cluster.kubectl("-n", NAME, "scale", "veg/out", "--replicas=1")
     cluster.wait("condition=Ready", "vpc-egress-gateways/out", namespace=NAME)
-    cluster.eventually(
-        lambda: len(left := external_addresses(cluster, family)) == 1 and seen_as(cluster, client, family) == left, "one replica"
-    )
+    cluster.eventually(lambda: len(external_addresses(cluster, family)) == 1, "one replica")
+    cluster.settle()
+    assert seen_as(cluster, client, family) == external_addresses(cluster, family)

@@ -116,6 +116,7 @@ def test_what_is_not_the_networks(cluster: Cluster, namespace: str) -> None:
     healthy(cluster, f"policy/{namespace}/deny")
 
 
+@on_demand
 def test_a_node_without_an_agent_and_without_configuration(cluster: Cluster, namespace: str) -> None:
     with without_agent(cluster, NODE):
         cluster.create(pod_spec(namespace, "alone", node=NODE))

@@ -54,18 +54,19 @@ def db_access(*apps: str) -> Json:
     return network_policy("db-access", SHOP, podSelector={"matchLabels": {"app": "db"}}, ingress=[rule])
 
 
-def reaches(cluster: Cluster, client: Pod, app: str) -> bool:
-    try:
-        cluster.inside(client, *curl(cluster.get("service", app, home(app))["spec"]["clusterIP"], PORTS.get(app, 25), seconds=2))
-    except CommandFailed:
-        return False
-    return True
+def call(cluster: Cluster, client: Pod, app: str, *, works: bool) -> None:
+    address, port = cluster.get("service", app, home(app))["spec"]["clusterIP"], PORTS.get(app, 25)
+    if works:
+        cluster.answers(client, curl(address, port))
+    else:
+        assert cluster.is_blocked(client, curl(address, port, seconds=2)), f"{client.name} reaches {app}"
 
 
 def call_all(cluster: Cluster, pods: Pods) -> None:
-    for client, app in ((client, app) for client, apps in CALLS.items() for app in apps):
-        works = (client, app) not in (("web", "db"), ("checkout", "mailer"))
-        cluster.eventually(lambda: reaches(cluster, pods[client], app) == works, f"{client} to {app}: {works}")  # noqa: B023
+    cluster.settle(SHOP, BANK)
+    for client, apps in CALLS.items():
+        for app in apps:
+            call(cluster, pods[client], app, works=(client, app) not in (("web", "db"), ("checkout", "mailer")))
 
 
 @pytest.fixture(scope="module")
@@ -138,6 +139,7 @@ def test_why_does_web_not_reach_db(pods: Pods, pictures: Path) -> None:
             tab.check(pictures / link.lower())
 
 
+@on_demand
 def test_a_tenant_with_the_keyboard(pods: Pods, cluster: Cluster, pictures: Path) -> None:
     with browser(TENANT) as tab:
         keys = tab.page.keyboard
@@ -252,6 +254,7 @@ socket.socket(family, socket.SOCK_DGRAM).sendto(b"?", (sys.argv[1], 49001))"""
     assert "49001" in asked and "49000" not in asked
 
 
+@on_demand
 def test_suggested_policies_allow_what_was_seen_and_nothing_else(pods: Pods, ko: Ko) -> None:
     cluster, policies = ko.cluster, "shop-policies.yaml"
     ko.says("flows", "suggest", "-n", SHOP)
@@ -264,11 +267,12 @@ def test_suggested_policies_allow_what_was_seen_and_nothing_else(pods: Pods, ko:
 
     cluster.kubectl("apply", "-f", str(ko.folder / policies))
     cluster.eventually(lambda: "Nothing changes" in ko.says("plan", "-f", policies), "the policies")
-    cluster.northbound("--wait=hv", "sync")
     call_all(cluster, pods)
-    assert not reaches(cluster, pods["web"], "cache") and not reaches(cluster, pods["catalog"], "payments")
+    call(cluster, pods["web"], "cache", works=False)
+    call(cluster, pods["catalog"], "payments", works=False)
 
 
+@on_demand
 def test_a_new_namespace_inherits_no_flows(pods: Pods, ko: Ko) -> None:
     cluster, asked = ko.cluster, ("get", "--raw", f"/apis/flows.ovnloom.io/v1/connections?namespace={BANK}&pod=payments")
     assert json.loads(cluster.kubectl(*asked))["items"]

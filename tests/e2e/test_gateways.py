@@ -17,6 +17,7 @@ from ovnloom.sandbox.plan import OUTSIDE, management, management6
 from tests.e2e.cluster import TOOLS, Cluster, Pod, curl, namespace_spec, pod_spec, subnet_spec
 from tests.e2e.power import freeze, power_off, power_on, thaw
 from tests.e2e.stream import Stream
+from tests.thorough import sample
 
 NAMESPACE = SUBNET = "e2e-gateways"
 BLOCKS = {"4": "10.77.0.0/24", "6": "fd77::/112"}
@@ -119,7 +120,8 @@ def seen(cluster: Cluster, pod: Pod, address: str) -> str:
 def expect(cluster: Cluster, pod: Pod, wanted: str, address: str = "") -> None:
     """The host outside sees *wanted*."""
     target = address or outside("6" if ":" in wanted else "4")
-    cluster.eventually(lambda: seen(cluster, pod, target) == wanted, f"{wanted} at {target}")
+    cluster.settle()
+    assert cluster.answer(pod, curl(target, WEB)) == wanted
 
 
 def test_pods_leave_by_the_node_that_their_subnet_names(cluster: Cluster, pod: Pod) -> None:
@@ -200,8 +202,8 @@ def test_all_gateways_have_their_share_and_may_change_while_a_pod_talks(
     first_family = cluster.families[0]
     both = [cluster.node_address(node, first_family) for node in ("node1", "node2")]
     change(cluster, gatewayType="centralized", gatewayNode="node1,node2", enableEcmp=True)
-    found: set[str] = set()
-    cluster.eventually(lambda: found.add(seen(cluster, pod, outside(first_family))) or found >= set(both), f"both of {both}")  # type: ignore[func-returns-value]
+    cluster.settle()
+    assert set(cluster.answers(pod, curl(outside(first_family), WEB), times=24)) == set(both)
     change(cluster, gatewayType="centralized", gatewayNode="node1")
     expect(cluster, pod, both[0])
     stream = asking(cluster, pod)
@@ -213,7 +215,7 @@ def test_all_gateways_have_their_share_and_may_change_while_a_pod_talks(
     assert addresses == both and longest < LIMIT
 
 
-@pytest.mark.parametrize("death", ["frozen", "destroyed"])
+@pytest.mark.parametrize("death", sample(["frozen", "destroyed"], "frozen"))
 def test_when_a_gateway_dies_the_next_one_serves(cluster: Cluster, pod: Pod, record: Callable[[str, object], None], death: str) -> None:
     """With three nodes OVN sees to it, with two the controller helps."""
     family = cluster.families[0]
@@ -232,6 +234,7 @@ def test_when_a_gateway_dies_the_next_one_serves(cluster: Cluster, pod: Pod, rec
     try:
         cluster.eventually(partial(_answered, cluster, pod, cluster.node_address(next_one, family)), "another gateway")
         receiving.wait_for(f" {cluster.node_address(next_one, family)}\n")
+        assert cluster.answer(pod, curl(outside(family), WEB)) == cluster.node_address(next_one, family)
     finally:
         sending.end()
         longest, addresses = gap(receiving.end())

@@ -8,7 +8,7 @@ from collections.abc import Iterator, Mapping
 import pytest
 
 from ovnloom.core.kube.names import NETWORKS
-from tests.e2e.cluster import TOOLS, Cluster, Pod, ping, pod_spec, subnet_spec
+from tests.e2e.cluster import TOOLS, Cluster, Pod, pod_spec, subnet_spec
 from tests.e2e.interfaces import NAMESPACE, definition, networks, plug
 
 LAN = {"4": "10.221.3.0/24", "6": "fd00:221:3::/112"}
@@ -37,6 +37,7 @@ def pods(cluster: Cluster) -> Iterator[Mapping[str, Pod]]:
         for name, (_, interfaces) in ASKED.items():
             for interface, network in interfaces.items():
                 plug(cluster, started[name], interface, network)
+        cluster.settle()
         yield started
     cluster.delete("subnet", "e2e-lan")
 
@@ -52,14 +53,14 @@ def test_every_address_answers_pods_and_nodes(cluster: Cluster, pods: Mapping[st
     assert len({*asked.values(), *askers.values()}) == 7
     for address in asked.values():
         for source in askers.values():
-            cluster.inside(pods["client"], *ping(address, "-I", source, seconds=20))
-        cluster.inside(pods["far"], *ping(address, seconds=20))
+            cluster.pings(pods["client"], address, "-I", source)
+        cluster.pings(pods["far"], address)
         for node in ("node1", "node2"):
-            cluster.on(node, *ping(address, seconds=20))
+            cluster.pings(node, address)
 
 
 def test_each_macvlan_interface_has_its_own_address(cluster: Cluster, pods: Mapping[str, Pod], family: str) -> None:
     held = addresses(cluster, pods["near"], family)
     assert held["m1"] != held["m2"]
     for interface in ("m1", "m2"):
-        cluster.inside(pods["far"], *ping(held[interface], seconds=20))
+        cluster.pings(pods["far"], held[interface])

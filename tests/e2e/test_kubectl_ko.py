@@ -56,6 +56,7 @@ def pods(cluster: Cluster) -> Iterator[tuple[Pod, Pod]]:
     places = ("node1", cluster.plan.nodes[-1])
     specs = [pod_spec(NAMESPACE, f"p{n}", node=node, image=TOOLS, command=("sleep", "infinity")) for n, node in enumerate(places)]
     first, second = cluster.run_pods(NAMESPACE, *specs)
+    cluster.settle()
     yield first, second
     cluster.delete("namespace", NAMESPACE, wait=False)
 
@@ -149,6 +150,7 @@ def test_the_environment_of_nodes(ko: Ko) -> None:
     assert "1) check cni configuration: ok" in said
 
 
+@on_demand
 def test_logs_without_secrets(ko: Ko) -> None:
     said = ko.run("log", "all")
     assert said.returncode == 0, said.stderr
@@ -174,12 +176,14 @@ def test_logs_without_secrets(ko: Ko) -> None:
 @pytest.mark.alone
 def test_a_backup_is_restored(ko: Ko, pods: tuple[Pod, Pod]) -> None:
     """Pods that are newer than the backup go on, rows that somebody made by hand are what they were."""
+    ko.cluster.alone()
     ko.says("nbctl", "--may-exist", "ls-add", "by-hand")
     said = ko.says("nb", "backup")
     [file] = ko.folder.glob("ovnnb_db.*.backup")
     assert said == f"backup ovn-nb db to {file}\n"
     ko.says("nbctl", "ls-del", "by-hand")
     [late] = ko.cluster.run_pods(NAMESPACE, pod_spec(NAMESPACE, "late", node="node1", image=TOOLS, command=("sleep", "infinity")))
+    ko.cluster.settle()
     argv = ko.cluster.kubectl_argv("-n", NAMESPACE, "exec", late.name, "--", "ping", "-i", "0.1", "-w", "300", pods[1].addresses["4"])
     with subprocess.Popen(argv, stdout=subprocess.PIPE, text=True) as pinging:
         said = ko.says("nb", "restore", str(file))
@@ -192,7 +196,8 @@ def test_a_backup_is_restored(ko: Ko, pods: tuple[Pod, Pod]) -> None:
     assert "(by-hand)" in ko.says("nbctl", "ls-list")
     ko.says("nbctl", "ls-del", "by-hand")
     [after] = ko.cluster.run_pods(NAMESPACE, pod_spec(NAMESPACE, "after", node="node1", image=TOOLS, command=("sleep", "infinity")))
-    ko.cluster.inside(after, *ping(late.addresses["4"]))
+    ko.cluster.settle()
+    ko.cluster.pings(after, late.addresses["4"])
 
 
 @on_demand
@@ -208,8 +213,9 @@ def test_reload_replaces_every_pod(ko: Ko, pods: tuple[Pod, Pod]) -> None:
     ko.says("reload")
     after = running()
     assert before and len(after) == len(before) and not before & after
+    cluster.settle()
     for address in pods[1].addresses.values():
-        cluster.inside(pods[0], *ping(address))
+        cluster.pings(pods[0], address)
 
     def flows_are_shown() -> bool:
         cluster.inside(pods[0], *ping(address))
@@ -220,6 +226,7 @@ def test_reload_replaces_every_pod(ko: Ko, pods: tuple[Pod, Pod]) -> None:
 
 
 @pytest.mark.alone
+@on_demand
 def test_how_fast_it_is(ko: Ko) -> None:
     said = ko.says("perf", "--sizes=1k")
     rows = [line.split() for line in said.splitlines() if line.startswith("1k ")]
@@ -229,6 +236,7 @@ def test_how_fast_it_is(ko: Ko) -> None:
 
 
 @pytest.mark.alone
+@on_demand
 def test_who_is_interrupted_leaves_nothing(ko: Ko) -> None:
     measuring = ko.start("perf", "--seconds=60")
     ko.cluster.eventually(lambda: len(ko.cluster.all("job", SYSTEM)) == 4, "the pods of perf")

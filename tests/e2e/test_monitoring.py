@@ -27,6 +27,7 @@ from tests.monitoring.draw import Series, picture
 from tests.monitoring.programs import program
 
 __all__ = ["router"]
+pytestmark = pytest.mark.on_demand  # Prometheus takes minutes to build
 
 MONITORING = repository.ROOT / "deploy/chart/monitoring"
 MOST = 60e6  # bytes that the monitor may take

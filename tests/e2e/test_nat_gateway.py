@@ -7,9 +7,8 @@ from collections.abc import Iterator
 
 import pytest
 
-from ovnloom.sandbox import datacentre
-from ovnloom.sandbox.command import run
-from tests.e2e.cluster import AGNHOST, PORT, Cluster, Json, Pod, curl, namespace_spec, ping, pod_spec, subnet_spec
+from tests.e2e.cluster import AGNHOST, PORT, Cluster, Json, Pod, namespace_spec, pod_spec, subnet_spec
+from tests.thorough import on_demand
 
 NAME, PODS, WIRE, SYSTEM = "e2e-nat", "e2e-nat-pods", "e2e-nat-wire", "kube-system"
 INSIDE, OUTSIDE = {"4": "10.224.0.", "6": "fd00:224::"}, {"4": "172.28.0.", "6": "fd00:172:28::"}
@@ -73,20 +72,23 @@ def db(cluster: Cluster) -> Iterator[Pod]:
         cluster.create(*objects)
         _, started = cluster.run_pods(NAME, *pods)  # first, so that no Pod of the gateway takes their addresses
         cluster.create(*gateway)
-        cluster.wait("condition=Ready", *(f"iptables-{kind}-rules/{NAME}" for kind in ("fip", "snat", "dnat")))
+        wait_until_ready(cluster)
         yield started
     finally:
         cluster.kubectl("delete", "--ignore-not-found", "-f", "-", stdin="\n---\n".join(map(json.dumps, (*gateway, *objects))))
 
 
 def check_rules(cluster: Cluster, db: Pod, family: str) -> None:
-    def answer(number: int, port: int) -> str:
-        request = curl(f"{OUTSIDE[family]}{number}", port, "hostname", seconds=2)
-        return run(datacentre.on_host(cluster.plan, "untagged", *request), timeout=60)
+    floating, shared = f"{OUTSIDE[family]}{FLOATING}", f"{OUTSIDE[family]}{SHARED}"
+    assert cluster.hostname("untagged", floating) == "web"
+    assert cluster.hostname("untagged", shared, 80) == "db"
+    cluster.pings(db, f"{OUTSIDE[family]}{HOST}")  # the host has no route to the Vpc
+    assert cluster.source(db, floating) == floating
 
-    cluster.eventually(lambda: (answer(FLOATING, PORT), answer(SHARED, 80)) == ("web", "db"), "the Pods at their external addresses")
-    cluster.inside(db, *ping(f"{OUTSIDE[family]}{HOST}"))  # the host has no route to the Vpc
-    assert f"{OUTSIDE[family]}{FLOATING}" in cluster.inside(db, *curl(f"{OUTSIDE[family]}{FLOATING}", PORT, "clientip"))
+
+def wait_until_ready(cluster: Cluster) -> None:
+    cluster.wait("condition=Ready", f"vpc-nat-gateways/{NAME}", *(f"iptables-{kind}-rules/{NAME}" for kind in ("fip", "snat", "dnat")))
+    cluster.settle()
 
 
 def test_the_rules_outlive_the_active_pod(cluster: Cluster, db: Pod) -> None:
@@ -97,10 +99,12 @@ def test_the_rules_outlive_the_active_pod(cluster: Cluster, db: Pod) -> None:
     assert not cluster.get("pod", first, SYSTEM)["spec"].get("volumes"), "it has no token"
     cluster.delete("pod", first, namespace=SYSTEM, wait=False)
     cluster.eventually(lambda: active() not in ("", first), "another active Pod")
+    cluster.settle()
     for family in cluster.families:
         check_rules(cluster, db, family)
 
 
+@on_demand
 def test_a_single_replica_moves_to_another_node(cluster: Cluster, db: Pod) -> None:
     def pods() -> list[tuple[str, str]]:
         listed = cluster.all("pod", SYSTEM, f"--selector=app=vpc-nat-gw-{NAME}")
@@ -110,4 +114,5 @@ def test_a_single_replica_moves_to_another_node(cluster: Cluster, db: Pod) -> No
         spec = {"replicas": 1, "selector": [f"kubernetes.io/hostname: {node}"]}
         cluster.kubectl("patch", "vpc-nat-gateways", NAME, "--type=merge", "-p", json.dumps({"spec": spec}))
         cluster.eventually(lambda node=node: pods() == [(node, "Running")], f"a single Pod on {node}")
+        wait_until_ready(cluster)
         check_rules(cluster, db, cluster.families[0])

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import json
 
-from tests.e2e.cluster import AGNHOST, PORT, Cluster, Json, curl, pod_of, pod_spec
+from tests.e2e.cluster import AGNHOST, Cluster, Json, pod_of, pod_spec
 
 
 def test_an_address_that_moves_to_a_new_pod_is_reached_at_once(cluster: Cluster, namespace: str) -> None:
@@ -33,9 +33,10 @@ def test_an_address_that_moves_to_a_new_pod_is_reached_at_once(cluster: Cluster,
         ]
         assert ",".join(server.addresses[family] for family in sorted(server.addresses)) == fixed
         macs.add(server.mac)
+        cluster.settle()
         for client in clients:
             for address in server.addresses.values():
-                assert cluster.inside(client, *curl(address, PORT, "hostname")) == server.name
+                assert cluster.hostname(client, address) == server.name
     assert len(macs) == 3
 
 
@@ -54,8 +55,9 @@ def test_a_static_pod_has_a_network(cluster: Cluster, namespace: str) -> None:
         cluster.eventually(lambda: bool(cluster.all("pod", namespace)), "the kubelet's copy in the API server")
         server = cluster.pod(namespace, f"static-{node}")
         [client] = cluster.run_pods(namespace, pod_spec(namespace, "client", node="node1", image=AGNHOST))
+        cluster.settle()
         for address in server.addresses.values():
-            assert cluster.inside(client, *curl(address, PORT, "hostname")) == server.name
+            assert cluster.hostname(client, address) == server.name
     finally:
         cluster.on(node, "rm", file)
     cluster.kubectl("-n", namespace, "wait", "--for=delete", f"pod/static-{node}", "--timeout=180s")

@@ -8,7 +8,7 @@ from contextlib import contextmanager
 
 from ovnloom.sandbox import cluster as sandbox
 from ovnloom.sandbox import teardown
-from tests.e2e.cluster import AGNHOST, PORT, Cluster, Json, curl, ping, pod_spec
+from tests.e2e.cluster import AGNHOST, Cluster, Json, pod_spec
 
 SAME = ("allocated", "chassis", "cidr", "gateway", "ip_address", "mac_address", "logical_switch", "port_name")
 
@@ -58,7 +58,8 @@ def test_node_comes_back(cluster: Cluster, namespace: str) -> None:
     assert again["metadata"]["uid"] == before["metadata"]["uid"]
     back = cluster.pod(namespace, "there")
     assert (back.uid, back.addresses, back.mac) == (there.uid, there.addresses, there.mac)
+    cluster.settle()
     for address in back.addresses.values():
-        assert cluster.inside(here, *curl(address, PORT, "hostname")) == "there"
+        assert cluster.hostname(here, address) == "there"
     for family in cluster.families:
-        cluster.inside(back, *ping(cluster.node_address("node1", family)))
+        cluster.pings(back, cluster.node_address("node1", family))

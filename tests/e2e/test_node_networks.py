@@ -11,7 +11,7 @@ import pytest
 from ovnloom.sandbox.command import succeeds
 from ovnloom.sandbox.network import checksum_off, ip
 from ovnloom.sandbox.plan import number_of
-from tests.e2e.cluster import SYSTEM, TOOLS, Cluster, Pod, ping, pod_spec, subnet_spec
+from tests.e2e.cluster import SYSTEM, TOOLS, Cluster, Pod, pod_spec, subnet_spec
 from tests.e2e.stream import Stream
 
 WIRE, BRIDGE, NIC = "store", "br-store", "eth3"
@@ -53,12 +53,13 @@ def storage(cluster: Cluster) -> Iterator[None]:
 
 def ways(cluster: Cluster, sender: Pod, receiver: Pod) -> set[str]:
     """The devices by which *sender*'s node sends its pings of *receiver*, in tunnels."""
+    cluster.settle()
     [agent] = cluster.all("pod", SYSTEM, "-l", "app=kube-ovn-cni", f"--field-selector=spec.nodeName={sender.node}")
     words = ("sh", "-c", "tcpdump -Z root -lnni any -Q out udp port 6081 2>&1 & read end; sleep 1; kill $!; wait")
     capture = Stream(cluster.kubectl_argv("-n", SYSTEM, "exec", "-i", agent["metadata"]["name"], "-c", "cni-server", "--", *words))
     while (line := capture.next_line()) and "listening" not in line:
         pass
-    cluster.inside(sender, *ping(receiver.addresses["4"]))
+    cluster.pings(sender, receiver.addresses["4"])
     inside = f"{sender.addresses['4']} > {receiver.addresses['4']}: ICMP echo request"
     return set(re.findall(rf"(\S+) +Out IP .*Geneve.* {re.escape(inside)}", capture.end()))
 
@@ -77,7 +78,7 @@ def test_a_subnets_pods_are_reached_by_its_network(cluster: Cluster, namespace: 
         sender, receiver = (cluster.pod(namespace, f"on-{node}") for node in (first, last))
         assert ways(cluster, sender, receiver) == {NIC}
         cluster.kubectl("patch", "subnet", name, "--type=merge", "-p", '{"spec": {"nodeNetwork": null}}')
-        cluster.eventually(lambda: ways(cluster, sender, receiver) == {"eth1"}, "the pods that run to be reached by the usual network")
+        assert ways(cluster, sender, receiver) == {"eth1"}
     finally:
         cluster.delete("namespace", namespace)
         cluster.delete("subnet", name)

@@ -6,7 +6,6 @@ from collections.abc import Iterator
 
 import pytest
 
-from ovnloom.sandbox.command import CommandFailed
 from ovnloom.sandbox.plan import OUTSIDE, management, management6
 from tests.e2e.cluster import AGNHOST, PORT, Cluster, Json, Pod, curl, namespace_spec, pod_spec
 
@@ -27,7 +26,7 @@ def pods(cluster: Cluster) -> Iterator[dict[str, Pod]]:
     places = {"here": "node1", "away": cluster.plan.nodes[-1]}
     cluster.create(namespace_spec(NAMESPACE), *map(service, places))
     found = cluster.run_pods(NAMESPACE, *(pod_spec(NAMESPACE, name, node=node, image=AGNHOST) for name, node in places.items()))
-    cluster.forwarded(NAMESPACE)
+    cluster.settle(NAMESPACE)
     yield {pod.name: pod for pod in found}
     cluster.delete("namespace", NAMESPACE, wait=False)
 
@@ -36,8 +35,7 @@ def pods(cluster: Cluster) -> Iterator[dict[str, Pod]]:
 def test_a_node_asks_a_service_by_its_own_address(cluster: Cluster, pods: dict[str, Pod], family: str, target: str) -> None:
     addresses = cluster.get("service", target, NAMESPACE)["spec"]["clusterIPs"]
     [address] = [a for a in addresses if (":" in a) == (family == "6")]
-    seen = cluster.on("node1", *curl(address, 80, "clientip"))
-    assert seen.rpartition(":")[0].strip("[]") == cluster.node_address("node1", family)
+    assert cluster.source("node1", address, 80) == cluster.node_address("node1", family)
 
 
 @pytest.fixture
@@ -56,21 +54,15 @@ def dropping(cluster: Cluster, request: pytest.FixtureRequest) -> Iterator[None]
     # the old iptables tells nobody: Docker makes its bridge right after
     cluster.on("node1", "ip", "link", "add", "docker0", "type", "bridge")
     cluster.on("node1", "ip", "address", "add", "172.17.0.1/16", "dev", "docker0")
+    cluster.settle()
     yield
     cluster.on("node1", "ip", "link", "delete", "docker0")
     for program in programs:
         cluster.on("node1", program, "-P", "FORWARD", "ACCEPT")
 
 
-def asked(cluster: Cluster, address: str) -> str:
-    try:
-        return cluster.outside(*curl(address, NODE_PORT, "hostname", seconds=5))
-    except CommandFailed:
-        return ""
-
-
 def test_a_firewall_that_drops_by_default(cluster: Cluster, pods: dict[str, Pod], web: None, dropping: None) -> None:
     for family in cluster.families:
         own, outside = cluster.node_address("node1", family), (management if family == "4" else management6)(OUTSIDE)
-        cluster.eventually(lambda own=own: asked(cluster, own) == "here", "an answer by NodePort")  # type: ignore[misc]
-        assert cluster.inside(pods["here"], *curl(outside, WEB)) == own
+        assert cluster.hostname("out", own, NODE_PORT) == "here"
+        assert cluster.answer(pods["here"], curl(outside, WEB)) == own

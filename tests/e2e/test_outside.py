@@ -11,8 +11,8 @@ import pytest
 
 from ovnloom.core.kube.names import ANNOTATION
 from ovnloom.sandbox import datacentre
-from ovnloom.sandbox.command import CommandFailed, run
-from tests.e2e.cluster import AGNHOST, PORT, Cluster, Json, namespace_spec, pod_spec, subnet_spec
+from ovnloom.sandbox.command import run
+from tests.e2e.cluster import AGNHOST, PORT, Cluster, Json, curl, namespace_spec, pod_spec, subnet_spec
 from tests.e2e.power import set_cable
 
 NAMESPACE, HOST, GATEWAY = "e2e-outside", "172.28.10.253", "172.28.10.254"
@@ -57,6 +57,8 @@ def outside(cluster: Cluster) -> Iterator[Cluster]:
             NAMESPACE, *(pod_spec(NAMESPACE, name, node=node, image=AGNHOST) for name, node in (("web", "node2"), ("db", "node3")))
         )
         cluster.create(*RULES)
+        cluster.wait("condition=Ready", "ovn-fips/e2e-one", "ovn-snat-rules/e2e-all", "router-lb-rules/e2e-balanced")
+        cluster.settle(NAMESPACE)
         yield cluster
     finally:
         for objects in (RULES, NETWORK):
@@ -71,18 +73,17 @@ def answer(cluster: Cluster, where: str) -> str:
 
 def test_a_balanced_port_is_changed(outside: Cluster) -> None:
     change = [{"op": "replace", "path": "/spec/ports/0/port", "value": 82}]
-    outside.eventually(lambda: answer(outside, f"{FOR_PORTS}:81/hostname") == "web", "the old port")
+    assert outside.hostname("vlan10", FOR_PORTS, 81) == "web"
     outside.kubectl("patch", "router-lb-rule", "e2e-balanced", "--type=json", "-p", json.dumps(change))
-    outside.eventually(lambda: answer(outside, f"{FOR_PORTS}:82/hostname") == "web", "the new port")
-    with pytest.raises(CommandFailed):
-        answer(outside, f"{FOR_PORTS}:81/hostname")
+    outside.settle(NAMESPACE)
+    assert outside.hostname("vlan10", FOR_PORTS, 82) == "web"
+    assert outside.is_blocked("vlan10", curl(FOR_PORTS, 81, seconds=2))
 
 
 def test_who_is_seen_by_others(outside: Cluster) -> None:
     """A Pod that asks another one by its address outside."""
     db = outside.pod(NAMESPACE, "db")
-    ask = ("curl", "-s", "-m", "5", f"http://{FOR_ONE}:{PORT}/clientip")
-    outside.eventually(lambda: outside.inside(db, *ask).startswith(FOR_ALL), "the address of its OvnSnatRule")
+    assert outside.source(db, FOR_ONE) == FOR_ALL
 
 
 def test_the_cable_of_the_gateway_node_is_pulled(outside: Cluster, record: Callable[[str, object], None]) -> None:
@@ -98,11 +99,13 @@ def test_the_cable_of_the_gateway_node_is_pulled(outside: Cluster, record: Calla
         try:
             outside.eventually(answers, "an answer through another node")
             outside.eventually(lambda: not_ready() == [node], f"{node} as not ready in the ProviderNetwork")
+            outside.settle()
+            assert outside.hostname("vlan10", FOR_ONE) == "web"
         finally:
             set_cable(outside.plan, node, plugged=True)
             outside.eventually(lambda: not not_ready(), f"{node} back in the ProviderNetwork")
 
-    outside.eventually(answers, "the Pod at its address outside")
+    assert outside.hostname("vlan10", FOR_ONE) == "web"
     pings = datacentre.on_host(outside.plan, "vlan10", "ping", "-D", "-i", "0.1", "-w", "600", FOR_ONE)
     with subprocess.Popen(pings, stdout=subprocess.PIPE, text=True) as ping:
         try:

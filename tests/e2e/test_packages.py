@@ -8,11 +8,11 @@ from pathlib import Path
 import yaml
 
 from ovnloom.sandbox import install
-from ovnloom.sandbox.command import CommandFailed
 from ovnloom.sandbox.paths import CHECKOUT
 from ovnloom.sdk import readme
 from tests.conventions.repository import text
 from tests.e2e.cluster import SYSTEM, TOOLS, Cluster, Pod, ping, pod_spec
+from tests.thorough import on_demand
 from tests.workshop import Workshop
 
 PACKAGE = Path(__file__).parent / "package"
@@ -23,15 +23,6 @@ def steps(section: str) -> str:
     """The commands of docs/packages.md, for this package, on the bed that is up."""
     block, _taken_off = readme.blocks(readme.sections(text("docs/packages.md"))[section], "sh")
     return "".join(line for line in block.replace("rate-limit", "beacon").splitlines(keepends=True) if not line.startswith("./loom up"))
-
-
-def answered(cluster: Cluster, pod: Pod, family: str, seconds: int = 60) -> bool:
-    """Whether its node answers a ping of *pod*."""
-    try:
-        cluster.inside(pod, *ping(cluster.node_address(pod.node, family), seconds=seconds))
-    except CommandFailed:
-        return False
-    return True
 
 
 def marked(cluster: Cluster, pod: Pod) -> bool:
@@ -47,6 +38,7 @@ def counted(cluster: Cluster, pod: Pod) -> str:
     )
 
 
+@on_demand
 def test_a_package_of_somebody_else_works_and_goes(cluster: Cluster, namespace: str, tmp_path: Path) -> None:
     workshop = Workshop(tmp_path, {"loom": str(CHECKOUT / "loom")})
     folder = Path(shutil.copytree(PACKAGE, workshop.home / "beacon"))
@@ -60,8 +52,10 @@ def test_a_package_of_somebody_else_works_and_goes(cluster: Cluster, namespace: 
         dark, light = cluster.run_pods(
             namespace, *(pod_spec(namespace, name, node=node, image=TOOLS, command=idle, notes=notes[name]) for name in notes)
         )
+        cluster.settle()
         for family in cluster.families:
-            assert (answered(cluster, dark, family, 3), answered(cluster, light, family)) == (False, True)
+            assert cluster.is_blocked(dark, ping(cluster.node_address(node, family), seconds=2))
+            cluster.pings(light, cluster.node_address(node, family))
         assert marked(cluster, dark) and not marked(cluster, light)
         cluster.eventually(lambda: "\nbeacon_dark_pods 1.0\n" in counted(cluster, light), "the dark pod is counted")
         # the plugin first, then its package
@@ -71,5 +65,6 @@ def test_a_package_of_somebody_else_works_and_goes(cluster: Cluster, namespace: 
         assert not cluster.all("daemonset,serviceaccount", SYSTEM, "--selector=ovnloom.io/plugin=beacon")
     finally:
         workshop.script("./loom install", "beacon")
-    assert answered(cluster, dark, "4")
     cluster.steady()
+    cluster.settle()
+    cluster.pings(dark, cluster.node_address(node, "4"))

@@ -111,19 +111,15 @@ def test_everybody_answers(cluster: Cluster, token: str) -> None:
 def test_a_job_names_who_does_not_answer(cluster: Cluster) -> None:
     pod = pingers(cluster)[0]
     job = "ovnloom pinger --mode job"
-    # a busy machine loses an answer at times
-    everybody = ("sh", "-c", f"{job}; echo ended with $?")
-    cluster.eventually(lambda: cluster.inside(pod, *everybody).splitlines()[-1] == "ended with 0", "an answer from everybody")
+    cluster.alone()
+    cluster.settle()
+    cluster.answers(pod, job.split(), times=1)
     nobody = "n9=192.0.2.9=192.0.2.10"
     silent = {"the pod 192.0.2.10 on n9", "the node n9 at 192.0.2.9"}
     script = f"echo {nobody} >/tmp/peers; {job} --exit-code=7 --peers=/tmp/peers; echo ended with $?"
-
-    def named() -> bool:
-        *said, ended = cluster.inside(pod, "sh", "-c", script).splitlines()
-        assert ended == "ended with 7"
-        return {line.partition(":")[0] for line in said} == silent
-
-    cluster.eventually(named, "no complaint but of those that are not there")
+    *said, ended = cluster.inside(pod, "sh", "-c", script).splitlines()
+    assert ended == "ended with 7"
+    assert {line.partition(":")[0] for line in said} == silent
 
 
 def test_what_it_takes(cluster: Cluster, record: Callable[[str, object], None]) -> None:

@@ -6,7 +6,7 @@ import json
 from collections.abc import Callable
 
 from ovnloom.sdk.names import ALLOW_ANY_SENDER
-from tests.e2e.cluster import AGNHOST, PAUSE, PORT, Cluster, Json, curl, namespace_spec, ping, pod_of, pod_spec, subnet_spec
+from tests.e2e.cluster import AGNHOST, PAUSE, Cluster, Json, namespace_spec, pod_of, pod_spec, subnet_spec
 
 MANY = 24
 OwnSubnet = Callable[[], str]
@@ -25,9 +25,9 @@ def test_many_at_once(cluster: Cluster, namespace: str) -> None:
     assert len(addresses) == len(set(addresses)) == MANY * len(cluster.families)
     assert len({pod.mac for pod in pods}) == MANY
     asker = cluster.run_pods(namespace, pod_spec(namespace, "asker", node=nodes[0], image=AGNHOST))[0]
-    script = 'for a; do (ping -n -c 1 -w 60 "$a" >/dev/null || echo "$a") & done; wait'
-    silent = cluster.inside(asker, "sh", "-c", script, "sh", *addresses, timeout=180)
-    assert not silent.split()
+    cluster.settle()
+    for address in addresses:
+        cluster.pings(asker, address)
     assert len(ips_of(cluster, namespace)) == len(cluster.ports(namespace)) == MANY + 1
     cluster.delete("pod", "--all", namespace=namespace)
     cluster.eventually(lambda: not ips_of(cluster, namespace), "end of the IP objects")
@@ -52,8 +52,9 @@ def test_recreated_under_its_name(cluster: Cluster, namespace: str) -> None:
     for node in cluster.plan.nodes[:2]:
         pod = cluster.run_pods(namespace, pod_spec(namespace, "again", node=node, image=AGNHOST))[0]
         uids.add(pod.uid)
+        cluster.settle()
         for address in pod.addresses.values():
-            assert cluster.inside(asker, *curl(address, PORT, "hostname")) == "again"
+            assert cluster.hostname(asker, address) == "again"
         assert ips_of(cluster, namespace)["again"]["spec"]["nodeName"] == node
         cluster.delete("pod", "again", namespace=namespace)
     assert len(uids) == 2
@@ -83,12 +84,13 @@ def test_pods_of_a_bound_namespace_get_their_subnet_and_reach_others(cluster: Cl
     nodes = cluster.plan.nodes
     one, two = cluster.run_pods(namespace, *(pod_spec(namespace, f"p{i}", node=nodes[-i], image=AGNHOST) for i in range(2)))
     other = pod_of(cluster.get("pod", "a2", "default"))
+    cluster.settle()
     for family, start in zip(cluster.families, ("10.71.2.", "fd00:71:2::"), strict=False):
         assert one.addresses[family].startswith(start) and two.addresses[family].startswith(start)
-        assert cluster.inside(one, *curl(two.addresses[family], PORT, "hostname")) == "p1"
-        assert cluster.inside(one, *curl(other.addresses[family], PORT, "hostname")) == "a2"
-        assert cluster.inside(other, *curl(one.addresses[family], PORT, "hostname")) == "p0"
-        cluster.inside(one, *ping(cluster.node_address(two.node, family)))
+        assert cluster.hostname(one, two.addresses[family]) == "p1"
+        assert cluster.hostname(one, other.addresses[family]) == "a2"
+        assert cluster.hostname(other, one.addresses[family]) == "p0"
+        cluster.pings(one, cluster.node_address(two.node, family))
     assert ips_of(cluster, namespace)["p0"]["spec"]["subnet"] == name
 
 
@@ -106,8 +108,9 @@ def test_a_pod_reaches_a_network_behind_another_by_its_own_route(cluster: Cluste
     asked = [{"dst": f"{behind[f]}/{32 if f == '4' else 128}", "gw": way.addresses[f]} for f in cluster.families]
     notes = {"ovn.kubernetes.io/routes": json.dumps(asked)}
     [asker] = cluster.run_pods(namespace, pod_spec(namespace, "asker", node=cluster.plan.nodes[-1], image=AGNHOST, notes=notes))
+    cluster.settle()
     for family in cluster.families:
-        assert cluster.inside(asker, *curl(behind[family], PORT, "hostname")) == "gate"
+        assert cluster.hostname(asker, behind[family]) == "gate"
 
 
 def test_namespace_subnet_and_pod_back_to_back(cluster: Cluster, own_subnet: OwnSubnet) -> None:

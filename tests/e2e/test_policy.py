@@ -6,7 +6,7 @@ import json
 import subprocess
 
 from ovnloom.sandbox.cluster import ko_argv
-from tests.e2e.cluster import AGNHOST, PORT, Cluster, Json, curl, pod_spec
+from tests.e2e.cluster import AGNHOST, Cluster, Json, pod_spec
 
 NOTE = "ovn.kubernetes.io/"
 
@@ -53,13 +53,15 @@ def test_a_pod_that_pretends_to_have_an_address(cluster: Cluster, namespace: str
     assert f"{held} (AddressConflict)" in cluster.warning(namespace, "thief", "AcquireAddressFailed")
     explained = _ko(cluster, "explain", f"pod/{namespace}/thief")
     assert "blocked at address" in explained and held in explained, explained
+    cluster.settle()
     for address in honest.addresses.values():
-        assert cluster.inside(asker, *curl(address, PORT, "hostname")) == "honest"
+        assert cluster.hostname(asker, address) == "honest"
     free = {name: value for name, value in pretended.items() if "address" not in name}
     # no wish: it gets its own
     thief = cluster.run_pods(namespace, pod_spec(namespace, "liar", node=nodes[-1], image=AGNHOST, notes=free))[0]
+    cluster.settle()
     for address in thief.addresses.values():
-        assert cluster.inside(asker, *curl(address, PORT, "hostname")) == "liar"
+        assert cluster.hostname(asker, address) == "liar"
 
 
 def _ko(cluster: Cluster, *words: str) -> str:

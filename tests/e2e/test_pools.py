@@ -10,7 +10,7 @@ from typing import NamedTuple
 import pytest
 
 from ovnloom.core.kube.names import ANNOTATION, IP_POOL, LOGICAL_SWITCH
-from tests.e2e.cluster import AGNHOST, PORT, TOOLS, Cluster, Json, Pod, curl, ping, pod_spec, subnet_spec
+from tests.e2e.cluster import AGNHOST, PORT, TOOLS, Cluster, Json, Pod, pod_spec, subnet_spec
 
 # Takes or gives back the address argv[2] on eth0; who takes it says so to its neighbours (a gratuitous ARP request, RFC 5227).
 SPEAK = """
@@ -73,8 +73,9 @@ def test_pods_have_addresses_of_their_pool_and_one_waits_until_it_grows(cluster:
     cluster.wait("jsonpath={.status.readyReplicas}=3", "deployment/web", namespace=namespace)
     pods = [cluster.pod(namespace, one["metadata"]["name"]) for one in cluster.all("pod", namespace)]
     assert {pod.addresses["4"] for pod in pods} == {home.address(last) for last in (40, 41, 42)}
+    cluster.settle()
     for other in pods[1:]:
-        cluster.inside(pods[0], *ping(other.addresses["4"]))
+        cluster.pings(pods[0], other.addresses["4"])
     name = home.name.replace("-", ".")
     wanted = {f"{home.address(40)}/31", home.address(42)}
 
@@ -92,7 +93,8 @@ def test_a_reserved_address_waits_for_its_pod(cluster: Cluster, namespace: str, 
     for _ in range(2):
         [web] = cluster.run_pods(namespace, pod_spec(namespace, "web", node=node_of(cluster, 1)))
         assert web.addresses["4"] == home.address(9)
-        cluster.inside(client, *ping(home.address(9)))
+        cluster.settle()
+        cluster.pings(client, home.address(9))
         cluster.delete("pod", "web", namespace=namespace)
     assert cluster.get("ip", port)["spec"]["ipAddress"] == home.address(9)
     cluster.delete("ip", port)
@@ -119,14 +121,16 @@ def test_a_shared_address_moves_from_one_pod_to_another(cluster: Cluster, namesp
 
     def answers(pod: Pod) -> bool:
         """Whether it is *pod* whose MAC address the client learns for the Vip."""
-        cluster.inside(client, *ping(vip))
+        cluster.settle()
+        cluster.pings(client, vip)
         return pod.mac in cluster.inside(client, "ip", "neighbour", "show", vip)
 
+    cluster.settle()
     cluster.inside(one, "python3", "-c", SPEAK, "add", vip)
-    cluster.eventually(lambda: answers(one), "an answer of the first pod")
+    assert answers(one)
     cluster.inside(one, "python3", "-c", SPEAK, "del", vip)
     cluster.inside(two, "python3", "-c", SPEAK, "add", vip)
-    cluster.eventually(lambda: answers(two), "an answer of the second pod")
+    assert answers(two)
 
 
 def test_a_pool_is_given_as_many_addresses_as_it_asks_for(cluster: Cluster, namespace: str, home: Home) -> None:
@@ -157,13 +161,11 @@ def test_a_service_at_an_address_of_the_subnet_is_found_by_neighbours_and_by_att
         namespace, pod_spec(namespace, "web", image=AGNHOST), pod_spec(namespace, "client", image=AGNHOST, node=node_of(cluster, 1))
     )
     assert web.addresses
-
-    def served() -> bool:
-        return cluster.inside(client, *curl(vip, 80, "hostname", seconds=5)).strip() == "web"
-
-    cluster.eventually(served, "an answer at the Vip")
+    cluster.settle(namespace)
+    assert cluster.hostname(client, vip, 80) == "web"
     other = own_subnet()
     cluster.create(subnet_spec(other, f"10.221.{next(NUMBERS)}.0/24", enableLb=False))
     cluster.kubectl("patch", "vip", home.name, "--type=merge", "-p", json.dumps({"spec": {"attachSubnets": [other]}}))
     [client] = cluster.run_pods(namespace, pod_spec(namespace, "other", image=AGNHOST, notes={LOGICAL_SWITCH: other}))
-    cluster.eventually(served, "an answer at the Vip for the other Subnet")
+    cluster.settle(namespace)
+    assert cluster.hostname(client, vip, 80) == "web"

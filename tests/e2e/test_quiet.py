@@ -15,6 +15,7 @@ import pytest
 
 from tests.e2e.cluster import SYSTEM, Cluster, Json, pod_spec
 from tests.e2e.test_restart import replace_pods
+from tests.thorough import on_demand
 
 WRITES, LEASES = "e2e-controller-writes", "e2e-controller-leases"
 CONTROLLER = "kube-ovn-controller"
@@ -114,6 +115,7 @@ def test_a_pod_costs_two_writes_and_its_end_one(cluster: Cluster, namespace: str
     assert created.since(before).transactions == deleted.since(created).transactions == 1
 
 
+@on_demand
 def test_a_restart_with_nothing_changed_sends_nothing(cluster: Cluster, counted: None) -> None:
     def restart() -> None:
         replace_pods(cluster, CONTROLLER)

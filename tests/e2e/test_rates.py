@@ -1,4 +1,4 @@
-"""Rates, delays and mirrors of pods, with real packets: iperf3, ping, tcpdump."""
+"""Rates, delays and mirrors of pods, with real packets: iperf3, ping, tcpdump. In the default tier, tests/functional/qos has the rates."""
 
 from __future__ import annotations
 
@@ -16,6 +16,7 @@ from ovnloom.sandbox.cluster import kubectl_argv
 from ovnloom.sandbox.plan import OUTSIDE, management, management6
 from tests.e2e.cluster import AGNHOST, SYSTEM, TOOLS, Cluster, Pod, ping, pod_spec, subnet_spec
 from tests.e2e.stream import Stream
+from tests.thorough import on_demand
 
 P = "ovn.kubernetes.io/"
 SERVER = ("iperf3", "--server")
@@ -72,6 +73,7 @@ def between(cluster: Cluster, least: float, limit: float, measure: Callable[[], 
     cluster.eventually(lambda: least < measure() < limit * 1.2, f"{least} to {limit} Mbit/s")
 
 
+@on_demand
 def test_a_pod_sends_and_receives_no_faster_than_it_may(cluster: Cluster, namespace: str) -> None:
     rates = notes(egress_rate="20", egress_burst="2", ingress_rate="40", ingress_burst="2")
     server, client = cluster.run_pods(
@@ -89,6 +91,7 @@ def test_a_pod_sends_and_receives_no_faster_than_it_may(cluster: Cluster, namesp
     cluster.eventually(lambda: mbits(cluster, client, address) > 50 < mbits(cluster, client, address, "-R"), "no limit any more")
 
 
+@on_demand
 def test_a_node_limits_what_its_pods_have_with_the_outside(cluster: Cluster, namespace: str) -> None:
     node = cluster.plan.nodes[-1]
     outside = pod_spec(namespace, "outside", node=node, image=AGNHOST, command=SERVER)
@@ -101,6 +104,7 @@ def test_a_node_limits_what_its_pods_have_with_the_outside(cluster: Cluster, nam
         between(cluster, 4, 30, lambda: mbits(cluster, client_pod, address, "-R"))  # TCP gets less than a meter lets through
 
 
+@on_demand
 def test_a_gateway_limits_what_leaves_by_it(cluster: Cluster, namespace: str, own_subnet: Callable[[], str]) -> None:
     """With several gateways of a Subnet. Only the rate of the one that serves counts."""
     family = cluster.families[0]

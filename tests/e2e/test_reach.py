@@ -8,7 +8,7 @@ from dataclasses import dataclass
 import pytest
 
 from ovnloom.sandbox.plan import OUTSIDE, bracketed, management, management6
-from tests.e2e.cluster import AGNHOST, PORT, Cluster, Json, Pod, curl, namespace_spec, ping, pod_spec
+from tests.e2e.cluster import AGNHOST, PORT, Cluster, Json, Pod, curl, namespace_spec, pod_spec
 
 NAMESPACE = "e2e-reach"
 NODE_PORT = 30701
@@ -30,7 +30,7 @@ def scene(cluster: Cluster) -> Iterator[Scene]:
     pods = cluster.run_pods(NAMESPACE, *(pod_spec(NAMESPACE, name, node=node, image=AGNHOST) for name, node in places.items()))
     found = {s["metadata"]["name"]: s["spec"]["clusterIPs"] for s in cluster.all("service", NAMESPACE)}
     services = {name: {"6" if ":" in address else "4": address for address in addresses} for name, addresses in found.items()}
-    cluster.forwarded(NAMESPACE)
+    cluster.settle(NAMESPACE)
     yield Scene({pod.name: pod for pod in pods}, services)
     cluster.delete("namespace", NAMESPACE, wait=False)
 
@@ -57,79 +57,67 @@ def web(cluster: Cluster) -> Iterator[None]:
 def test_pod_to_pod(cluster: Cluster, scene: Scene, family: str, target: str) -> None:
     here, there = scene.pods["here"], scene.pods[target]
     address = there.addresses[family]
-    cluster.inside(here, *ping(address))
-    assert cluster.inside(here, *curl(address, PORT, "hostname")) == target
-
-
-@pytest.mark.parametrize("target", ["beside", "away"])
-def test_pods_see_each_other_s_own_address(cluster: Cluster, scene: Scene, family: str, target: str) -> None:
-    here = scene.pods["here"]
-    seen = cluster.inside(here, *curl(scene.pods[target].addresses[family], PORT, "clientip"))
-    assert seen.rpartition(":")[0].strip("[]") == here.addresses[family]
+    cluster.pings(here, address)
+    assert cluster.hostname(here, address) == target
+    assert cluster.source(here, address) == here.addresses[family]
 
 
 @pytest.mark.parametrize("target", ["beside", "away"])
 def test_pod_to_pod_with_the_largest_packet_unfragmented(cluster: Cluster, scene: Scene, family: str, target: str) -> None:
     headers, mtu = 28 if family == "4" else 48, 1400 if "4" in cluster.families else 1380
     address = scene.pods[target].addresses[family]
-    cluster.inside(scene.pods["here"], *ping(address, "-M", "do", "-s", str(mtu - headers)))
+    cluster.pings(scene.pods["here"], address, "-M", "do", "-s", str(mtu - headers))
 
 
 @pytest.mark.parametrize("target", ["here", "away"])
 def test_node_to_pod(cluster: Cluster, scene: Scene, family: str, target: str) -> None:
     """From node1: to a pod of its own, and to one on another node."""
     address = scene.pods[target].addresses[family]
-    cluster.on("node1", *ping(address))
-    assert cluster.on("node1", *curl(address, PORT, "hostname")) == target
+    cluster.pings("node1", address)
+    assert cluster.hostname("node1", address) == target
 
 
 @pytest.mark.parametrize("own", [True, False])
 def test_pod_to_node(cluster: Cluster, scene: Scene, family: str, own: bool) -> None:
     here = scene.pods["here"]
     address = cluster.node_address(here.node if own else cluster.plan.nodes[-1], family)
-    cluster.inside(here, *ping(address))
-    cluster.inside(here, "nc", "-z", "-w", "20", address, "10250")  # the kubelet's port
+    cluster.pings(here, address)
+    cluster.answers(here, ("nc", "-z", "-w", "20", address, "10250"))  # the kubelet's port
 
 
 def test_pod_to_api_server_by_cluster_ip(cluster: Cluster, scene: Scene) -> None:
     address = cluster.get("service", "kubernetes", "default")["spec"]["clusterIP"]
     for name in ("here", "away"):
-        assert "gitVersion" in cluster.inside(scene.pods[name], "curl", "-sSk", "-m", "20", f"https://{bracketed(address)}/version")
+        assert "gitVersion" in cluster.answer(scene.pods[name], ("curl", "-sSk", "-m", "20", f"https://{bracketed(address)}/version"))
 
 
 @pytest.mark.parametrize("target", ["beside", "away"])
 @pytest.mark.parametrize("client", ["pod", "node"])
 def test_cluster_ip(cluster: Cluster, scene: Scene, family: str, client: str, target: str) -> None:
     """Clients on node1; the Service's one pod is on the same node or on another."""
-    request = curl(scene.services[target][family], 80, "hostname")
-    assert (cluster.inside(scene.pods["here"], *request) if client == "pod" else cluster.on("node1", *request)) == target
+    asker = scene.pods["here"] if client == "pod" else "node1"
+    assert cluster.hostname(asker, scene.services[target][family], 80) == target
 
 
 def test_node_port_from_outside(cluster: Cluster, scene: Scene, family: str) -> None:
     """By each node, though the pod is on one of them."""
     for node in cluster.plan.nodes:
-        assert cluster.outside(*curl(cluster.node_address(node, family), NODE_PORT, "hostname")) == "away"
+        assert cluster.hostname("out", cluster.node_address(node, family), NODE_PORT) == "away"
 
 
 @pytest.mark.parametrize("name", ["here", "away"])
 def test_pod_to_outside_with_the_address_of_its_node(cluster: Cluster, scene: Scene, web: None, family: str, name: str) -> None:
     pod, outside = scene.pods[name], (management if family == "4" else management6)(OUTSIDE)
-    assert cluster.inside(pod, *curl(outside, WEB)) == cluster.node_address(pod.node, family)
+    assert cluster.answer(pod, curl(outside, WEB)) == cluster.node_address(pod.node, family)
 
 
 def test_dns(cluster: Cluster, scene: Scene, family: str) -> None:
     kind, name = {"4": "A", "6": "AAAA"}[family], f"away.{NAMESPACE}.svc.cluster.local"
     address = scene.services["away"][family]
     for client in ("here", "away"):
-        assert dig(cluster, scene.pods[client], name, kind) == [address]
-    assert dig(cluster, scene.pods["here"], "+tcp", "-x", address) == [f"{name}."]
-
-
-def dig(cluster: Cluster, pod: Pod, *question: str) -> list[str]:
-    """The answers; a note of dig's that it had to ask again is none."""
-    printed = cluster.inside(pod, "dig", "+short", "+tries=5", "+time=5", *question)
-    return [line for line in printed.splitlines() if not line.startswith(";;")]
+        assert cluster.dig(scene.pods[client], name, kind) == [address]
+    assert cluster.dig(scene.pods["here"], "+tcp", "-x", address) == [f"{name}."]
 
 
 def test_dns_by_search_name(cluster: Cluster, scene: Scene) -> None:
-    assert cluster.inside(scene.pods["here"], "curl", "-sS", "-m", "20", "http://away/hostname") == "away"
+    assert cluster.hostname(scene.pods["here"], "away", 80) == "away"

@@ -10,16 +10,16 @@ import shlex
 import subprocess
 from collections.abc import Callable, Iterator
 from contextlib import suppress
-from functools import partial
 
 import pytest
 
 from ovnloom.sandbox.paths import CHECKOUT
 from ovnloom.sandbox.ready import TooLate
 from tests.conventions.repository import blocks
-from tests.e2e.cluster import SYSTEM, TOOLS, Cluster, Pod, namespace_spec, ping, pod_spec
-from tests.e2e.test_restart import PING, Stream, answers, pings
+from tests.e2e.cluster import SYSTEM, TOOLS, Cluster, Pod, namespace_spec, pod_spec
+from tests.e2e.test_restart import PING, Stream, pings
 from tests.functional.plan.rig import Rows, contents, parsed
+from tests.thorough import on_demand, sample
 
 NAMESPACE = "e2e-recovery"
 SECTIONS = {part.partition("\n")[0]: blocks(part, "sh") for part in (CHECKOUT / "docs/recovery.md").read_text().split("\n## ")[1:]}
@@ -70,8 +70,9 @@ def through(cluster: Cluster, pods: tuple[Pod, Pod], work: Callable[[], str]) ->
     streams = {f"ping{family}": Stream([*entry, "sh", "-c", PING.format(address)]) for family, address in server.addresses.items()}
     try:
         said = work()
+        cluster.settle()
         for address in server.addresses.values():
-            cluster.eventually(partial(answers, cluster, client, address), f"{address} answers")
+            cluster.pings(client, address)
     finally:
         printed = {name: stream.end() for name, stream in streams.items()}
     return said, {name: pings(text) for name, text in printed.items()}
@@ -103,8 +104,9 @@ def whole(cluster: Cluster, pods: tuple[Pod, Pod]) -> None:
         assert cluster.pod(NAMESPACE, pod.name) == pod
         assert cluster.inside(pod, "cat", "/sys/class/net/eth0/address").strip() == pod.mac
     [late] = cluster.run_pods(NAMESPACE, pod_spec(NAMESPACE, "late", node="node2"))
+    cluster.settle()
     for address in late.addresses.values():
-        cluster.inside(pods[0], *ping(address))
+        cluster.pings(pods[0], address)
     remove(cluster, "late")
 
 
@@ -112,7 +114,7 @@ def test_every_section_is_executed() -> None:
     assert [name for name, found in SECTIONS.items() if found] == [MASTER, *LOST, BACKUP]
 
 
-@pytest.mark.parametrize("what", LOST)
+@pytest.mark.parametrize("what", sample(LOST, "Both are lost"))
 def test_lost(
     cluster: Cluster,
     pods: tuple[Pod, Pod],
@@ -132,6 +134,7 @@ def test_lost(
     whole(cluster, pods)
 
 
+@on_demand
 def test_a_backup_of_yesterday(
     cluster: Cluster, pods: tuple[Pod, Pod], shell: Callable[[str], str], record: Callable[[str, object], None]
 ) -> None:

@@ -9,16 +9,16 @@ from __future__ import annotations
 import json
 import re
 from collections.abc import Callable, Iterator
-from functools import partial
 from itertools import pairwise
 from pathlib import Path
 
 import pytest
 
-from tests.e2e.cluster import SYSTEM, TOOLS, Cluster, Pod, namespace_spec, ping, pod_spec
+from tests.e2e.cluster import SYSTEM, TOOLS, Cluster, Pod, namespace_spec, pod_spec
 from tests.e2e.interfaces import Neighbours, neighbours
 from tests.e2e.stream import Stream
-from tests.thorough import on_demand
+
+pytestmark = pytest.mark.on_demand  # test_upgrade.py restarts all parts at once
 
 NAMESPACE = "e2e-restart"
 PORT = 7000
@@ -39,6 +39,7 @@ def pods(cluster: Cluster) -> Iterator[tuple[Pod, Pod]]:
         pod_spec(NAMESPACE, "client", node="node1", image=TOOLS, command=wait),
         pod_spec(NAMESPACE, "server", node="node2", image=TOOLS, command=serve),
     )
+    cluster.settle()
     yield client, server
     cluster.delete("namespace", NAMESPACE, wait=False)
 
@@ -89,8 +90,7 @@ PARTS = {
 }
 
 
-# test_upgrade.py restarts all parts under traffic too. Those on the nodes also have to keep secondary interfaces.
-@pytest.mark.parametrize("part", [part if part in ("agent", "ovs-ovn") else pytest.param(part, marks=on_demand) for part in PARTS])
+@pytest.mark.parametrize("part", PARTS)
 def test_traffic_survives_a_restart(
     cluster: Cluster, pods: tuple[Pod, Pod], interfaces: Neighbours, record: Callable[[str, object], None], part: str
 ) -> None:
@@ -102,8 +102,9 @@ def test_traffic_survives_a_restart(
     assert tcp.next_line() == "held\n"
     try:
         replace_pods(cluster, *PARTS[part])
+        cluster.settle()
         for address in server.addresses.values():  # traffic is back before the streams end
-            cluster.eventually(partial(answers, cluster, client, address), f"{address} after a restart of {part}")
+            cluster.pings(client, address)
     finally:
         printed = {name: stream.end() for name, stream in streams.items()}
         held = tcp.end()
@@ -114,16 +115,12 @@ def test_traffic_survives_a_restart(
     interfaces.talk()
 
 
-def answers(cluster: Cluster, client: Pod, address: str) -> bool:
-    script = f"ping -n -c 3 -i 0.2 -W 1 {address} >/dev/null && echo yes || echo no"
-    return cluster.inside(client, "sh", "-c", script) == "yes\n"
-
-
 def test_pods_come_and_go_after_all_that(cluster: Cluster, pods: tuple[Pod, Pod]) -> None:
     client, _ = pods
     pod = cluster.run_pods(NAMESPACE, pod_spec(NAMESPACE, "late", node="node2"))[0]
+    cluster.settle()
     for address in pod.addresses.values():
-        cluster.inside(client, *ping(address))
+        cluster.pings(client, address)
 
 
 def test_all_interfaces_go_with_their_pod(cluster: Cluster, interfaces: Neighbours) -> None:

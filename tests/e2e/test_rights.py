@@ -11,7 +11,7 @@ import pytest
 
 from ovnloom.sandbox.settings import ACCOUNTS
 from tests.e2e.cluster import SYSTEM, Cluster
-from tests.e2e.conftest import CHANGING_NODES, SIDE_BY_SIDE, collect_ignore
+from tests.e2e.conftest import CHANGING_NODES, LONG, SIDE_BY_SIDE
 
 HERE = Path(__file__).parent
 
@@ -99,11 +99,9 @@ def _rights(account: str, rule: dict[str, Any]) -> Iterator[Right]:
 
 @pytest.fixture
 def whole_run(request: pytest.FixtureRequest) -> None:
-    if request.config.getoption("lf"):  # a second attempt: they ran in the first one
-        return
     before = {HERE / name for name in SIDE_BY_SIDE | CHANGING_NODES} if request.config.getoption("others_ran") else set()
-    on_demand = {HERE / name for name in collect_ignore}
-    if set(HERE.glob("test_*.py")) - on_demand - before - {item.path for item in request.session.items}:
+    apart = {HERE / name for name in LONG}
+    if set(HERE.glob("test_*.py")) - apart - before - {item.path for item in request.session.items}:
         pytest.skip("needs all tests of this folder to have run before it")
 
 

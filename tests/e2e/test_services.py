@@ -28,7 +28,7 @@ def web(cluster: Cluster) -> Iterator[Pod]:
     service = {"apiVersion": "v1", "kind": "Service", "metadata": {"name": "web", "namespace": NAMESPACE}, "spec": spec}
     cluster.create(namespace_spec(NAMESPACE), service)
     [pod] = cluster.run_pods(NAMESPACE, pod_spec(NAMESPACE, "web", node=cluster.plan.nodes[-1], image=AGNHOST))
-    cluster.forwarded(NAMESPACE)
+    cluster.settle(NAMESPACE)
     yield pod
     cluster.delete("namespace", NAMESPACE, wait=False)
 
@@ -42,7 +42,7 @@ def test_a_node_keeps_its_address_when_it_asks_itself(cluster: Cluster, web: Pod
     """Also where the pod is on another node: kube-proxy leaves no node without an answer."""
     for node in ("node1", web.node):
         address = cluster.node_address(node, family)
-        assert seen(cluster.on(node, *curl(address, NODE_PORT, "clientip"))) == address
+        assert cluster.source(node, address, NODE_PORT) == address
 
 
 def test_a_node_reaches_a_pod_of_another_node_from_any_port(cluster: Cluster, web: Pod, family: str) -> None:
@@ -68,11 +68,8 @@ def test_a_pod_reaches_any_port_of_another_node(cluster: Cluster, web: Pod, fami
     plain["spec"]["containers"][0].pop("readinessProbe")  # the kubelet asks an address of the first family alone
     _, client = cluster.run_pods(NAMESPACE, listener, plain)
     address = cluster.node_address("node1", family)
+    cluster.settle()
     for pod in (client, web):
-
-        def from_its_node(pod: Pod = pod) -> bool:
-            return seen(cluster.inside(pod, *curl(address, port, "clientip", seconds=5))) == cluster.node_address(web.node, family)
-
-        cluster.eventually(from_its_node, f"{pod.name} is seen with the address of its node")  # which has heard of the new Subnet
+        assert cluster.source(pod, address, port) == cluster.node_address(web.node, family)
     cluster.delete("pod", client.name, f"high{family}", namespace=NAMESPACE)
     cluster.delete("subnet", name, wait=False)

@@ -13,9 +13,10 @@ import pytest
 
 from ovnloom.sandbox.command import run
 from ovnloom.sdk.names import ALLOW_ROUTES
-from tests.e2e.cluster import AGNHOST, PORT, SYSTEM, Cluster, Json, curl, pod_spec, subnet_spec
+from tests.e2e.cluster import AGNHOST, PORT, SYSTEM, Cluster, Json, pod_spec, subnet_spec
 from tests.e2e.neighbor import BGP, router, up
 from tests.functional.speaker.routers import Bird
+from tests.thorough import on_demand
 
 __all__ = ["router"]
 
@@ -48,7 +49,8 @@ def test_outsiders_reach_a_pod_by_its_node(cluster: Cluster, router: Bird, names
         address = web.addresses[family]
         way = {cluster.node_address(node, family)}
         cluster.eventually(lambda address=address, way=way: ways(router, block(address)) == way, f"route to {address}")  # type: ignore[misc]
-        assert cluster.outside(*curl(address, PORT, "hostname")) == web.name
+        cluster.settle()
+        assert cluster.hostname("out", address) == web.name
 
 
 def test_a_subnet_is_announced_by_all_nodes(cluster: Cluster, router: Bird, namespace: str, home: str, family: str) -> None:
@@ -59,14 +61,16 @@ def test_a_subnet_is_announced_by_all_nodes(cluster: Cluster, router: Bird, name
     [web] = cluster.run_pods(namespace, pod_spec(namespace, "web", image=AGNHOST))
     address = web.addresses[family]
     assert ways(router, block(address)) == everywhere
+    cluster.settle()
     for way in sorted(everywhere):
         run(["ip", "-n", router.space, f"-{family}", "route", "replace", address, "via", way])
-        assert cluster.outside(*curl(address, PORT, "hostname")) == web.name, f"by way of {way}"
+        assert cluster.hostname("out", address) == web.name, f"by way of {way}"
     run(["ip", "-n", router.space, f"-{family}", "route", "delete", address])
     cluster.kubectl("annotate", "subnet", home, f"{BGP}-")
     cluster.eventually(lambda: whole not in router.routes(), f"end of the route to {whole}")
 
 
+@on_demand
 def test_routes_are_quick(cluster: Cluster, router: Bird, namespace: str, home: str, record: Callable[[str, object], None]) -> None:
     """Measured, and not judged: from the pod's Ready condition to the route, and from its end in the API to that of the route."""
     cluster.kubectl("annotate", "subnet", home, f"{BGP}=local")
@@ -93,8 +97,8 @@ def test_cluster_ips(cluster: Cluster, router: Bird, namespace: str, family: str
     cluster.create({"apiVersion": "v1", "kind": "Service", "metadata": meta, "spec": spec})
     address = next(a for a in cluster.get("service", "web", namespace)["spec"]["clusterIPs"] if (":" in a) == (family == "6"))
     cluster.eventually(lambda: block(address) in router.routes(), f"route to {address}")
-    cluster.forwarded(namespace)
-    assert cluster.outside(*curl(address, 80, "hostname")) == "web"
+    cluster.settle(namespace)
+    assert cluster.hostname("out", address, 80) == "web"
 
 
 def test_a_restart_withdraws_nothing(cluster: Cluster, router: Bird, namespace: str, home: str) -> None:

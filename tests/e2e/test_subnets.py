@@ -7,8 +7,7 @@ from itertools import count
 
 import pytest
 
-from ovnloom.sandbox.command import CommandFailed
-from tests.e2e.cluster import AGNHOST, PORT, Cluster, Json, Pod, curl, pod_spec, subnet_spec
+from tests.e2e.cluster import AGNHOST, Cluster, Json, Pod, pod_spec, subnet_spec
 from tests.functional.kubevirt import crds
 from tests.plugins.subnet.kubevirt import machine as virtual_machine
 
@@ -70,7 +69,8 @@ def test_a_virtual_machine_asks_for_its_address_and_keeps_it(
         [second] = cluster.run_pods(namespace, target)
         assert (second.addresses, second.mac) == (first.addresses, first.mac)
         cluster.delete("pod", "first", namespace=namespace)
-        cluster.eventually(lambda: _answers(cluster, second), "the machine on its new node")
+        cluster.settle()
+        assert cluster.hostname(cluster.plan.nodes[0], second.addresses["4"]) == second.name
 
         runs, last = count(2), second
 
@@ -88,13 +88,6 @@ def test_a_virtual_machine_asks_for_its_address_and_keeps_it(
     cluster.delete("subnet", name)
 
 
-def _answers(cluster: Cluster, server: Pod) -> bool:
-    try:
-        return cluster.on(cluster.plan.nodes[0], *curl(server.addresses["4"], PORT, "hostname", seconds=5)) == server.name
-    except CommandFailed:
-        return False
-
-
 def test_a_full_subnet_has_a_successor_that_gets_a_second_family(cluster: Cluster, namespace: str, own_subnet: Callable[[], str]) -> None:
     small, large = sorted((own_subnet(), own_subnet()))
     cluster.create(subnet_spec(small, "10.93.2.0/30", namespace=namespace), subnet_spec(large, "10.93.3.0/24", namespace=namespace))
@@ -104,7 +97,8 @@ def test_a_full_subnet_has_a_successor_that_gets_a_second_family(cluster: Cluste
     cluster.wait("jsonpath={.spec.protocol}=Dual", f"subnet/{large}")
     [c] = cluster.run_pods(namespace, pod_spec(namespace, "c", image=AGNHOST))
     assert note(cluster, c, "ip_address") == "10.93.3.3,fd00:93:3::2"
+    cluster.settle()
     for server in (a, b):
-        assert cluster.inside(c, *curl(server.addresses["4"], PORT, "hostname")) == server.name
+        assert cluster.hostname(c, server.addresses["4"]) == server.name
     cluster.wait("jsonpath={.status.v4usingIPrange}=10.93.3.2-10.93.3.3", f"subnet/{large}")  # counted once a second
     assert cluster.get("subnet", large)["status"]["v4usingIPs"] == 2

@@ -55,16 +55,11 @@ def pods(cluster: Cluster) -> Iterator[tuple[Pod, Pod, Pod]]:
 
 def arrived(cluster: Cluster, liar: Pod, hearer: Pod, other: Pod) -> set[str]:
     """What of ``frames.py`` comes to the pod *hearer*."""
+    cluster.settle()
     hosts = json.dumps({name: {"mac": pod.mac, **pod.addresses} for name, pod in (("me", liar), ("you", hearer), ("other", other))})
     watch = Stream(cluster.kubectl_argv("-n", hearer.namespace, "exec", hearer.name, "--", "python3", "-c", FRAMES, "watch", hosts))
     assert watch.next_line() == "watching\n"
-
-    def over() -> bool:
-        """The first frames may be lost: nodes hear of new pods a little later."""
-        cluster.inside(liar, "python3", "-c", FRAMES, "send", hosts)
-        return watch.process.poll() is not None
-
-    cluster.eventually(over, "an honest frame")
+    cluster.inside(liar, "python3", "-c", FRAMES, "send", hosts)
     return set(json.loads(watch.end()))
 
 
@@ -75,9 +70,9 @@ def test_a_pod_sends_only_as_itself(cluster: Cluster, pods: tuple[Pod, Pod, Pod]
     cluster.kubectl("annotate", "namespace", GUEST, f"{ALLOW_ANY_SENDER}=true")
     cluster.kubectl("-n", GUEST, "annotate", "pod", liar.name, f"{ANNOTATION}port_security=false")
     every = {"honest", "IPv4 source", "MAC", "ARP", *(("IPv6 source", "neighbour advertisement") if "6" in liar.addresses else ())}
-    cluster.eventually(lambda: arrived(cluster, *pods) == every, "frames of a pod that may lie")
+    assert arrived(cluster, *pods) == every
     cluster.kubectl("annotate", "namespace", GUEST, f"{ALLOW_ANY_SENDER}-")
-    cluster.eventually(lambda: arrived(cluster, *pods) == {"honest"}, "an end of the lies")
+    assert arrived(cluster, *pods) == {"honest"}
 
 
 def test_a_pod_reaches_no_end_of_a_tunnel(cluster: Cluster, pods: tuple[Pod, Pod, Pod], family: str) -> None:
@@ -86,17 +81,13 @@ def test_a_pod_reaches_no_end_of_a_tunnel(cluster: Cluster, pods: tuple[Pod, Pod
     def heard(node: str, send: Callable[[str], object]) -> str:
         listen = Stream(cluster.on_argv(node, "python3", "-c", LISTEN, *TUNNELS, LAST))
         assert listen.next_line() == "listening\n"
-
-        def over() -> bool:
-            send(cluster.node_address(node, family))
-            return listen.process.poll() is not None
-
-        cluster.eventually(over, "the last datagram")
+        send(cluster.node_address(node, family))
         return listen.end().strip()
 
     def by_pod(address: str) -> None:
         cluster.inside(pods[0], "python3", "-c", SEND, address, *TUNNELS, LAST)
 
+    cluster.settle()
     last = cluster.plan.nodes[-1]
     for node in ("node1", last):
         assert heard(node, by_pod) == LAST
@@ -113,8 +104,8 @@ def test_networks_are_for_those_whom_they_name(cluster: Cluster, pods: tuple[Pod
     cluster.create(pod_spec(GUEST, "intruder", notes=notes))
     said = cluster.warning(GUEST, "intruder", "AcquireAddressFailed")
     assert f"Subnet {vault} is for other Namespaces" in said
-    with pytest.raises(CommandFailed):
-        cluster.inside(pods[0], *curl(web.addresses["4"], PORT, seconds=5))
+    cluster.settle()
+    assert cluster.is_blocked(pods[0], curl(web.addresses["4"], PORT, seconds=2))
     meta = {"name": "catching", "namespace": GUEST, "annotations": {ANNOTATION + "logical_router": VPC}}
     spec = {"selector": {"pod": "none"}, "ports": [{"port": 80}]}
     cluster.create({"apiVersion": "v1", "kind": "Service", "metadata": meta, "spec": spec})

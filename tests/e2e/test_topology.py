@@ -3,11 +3,10 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
-from functools import partial
 
 import pytest
 
-from tests.e2e.cluster import AGNHOST, PORT, Cluster, Json, Pod, curl, pod_spec
+from tests.e2e.cluster import AGNHOST, PORT, Cluster, Json, curl, pod_spec
 
 ZONE = "topology.kubernetes.io/zone"
 
@@ -41,14 +40,8 @@ def test_each_zone_answers_its_own_pods(cluster: Cluster, namespace: str, zones:
         return len(slices) == len(cluster.families) and all(len([e for e in s["endpoints"] or () if e.get("hints")]) == 2 for s in slices)
 
     cluster.eventually(hinted, "hints of the EndpointSlices")
-    cluster.forwarded(namespace)
+    cluster.settle(namespace)
     for client in clients:
         for address in cluster.get("service", "web", namespace)["spec"]["clusterIPs"]:
-            cluster.eventually(partial(near, cluster, client, address), f"nothing but the endpoint of its own zone for {client.name}")
-            seen = cluster.inside(client, *curl(address, 80, "clientip")).rpartition(":")[0].strip("[]")
-            assert seen == client.addresses["6" if ":" in address else "4"]
-
-
-def near(cluster: Cluster, client: Pod, address: str) -> bool:
-    """Whether eight connections in a row end on the client's node."""
-    return all(cluster.inside(client, *curl(address, 80, "hostname", seconds=5)) == f"web-{client.node}" for _ in range(8))
+            assert set(cluster.answers(client, curl(address, 80, "hostname"), times=8)) == {f"web-{client.node}"}
+            assert cluster.source(client, address, 80) == client.addresses["6" if ":" in address else "4"]

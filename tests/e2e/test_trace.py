@@ -5,7 +5,6 @@ from __future__ import annotations
 import json
 import subprocess
 from collections.abc import Iterator, Mapping
-from contextlib import suppress
 from dataclasses import dataclass
 from typing import Any
 
@@ -13,8 +12,8 @@ import pytest
 
 from ovnloom.sandbox.cluster import ko_argv
 from ovnloom.sandbox.plan import bracketed
-from ovnloom.sandbox.ready import TooLate
 from tests.e2e.cluster import PORT, SYSTEM, Cluster, Json, Pod, namespace_spec, pod_spec
+from tests.thorough import on_demand
 
 NAMESPACE = "e2e-trace"
 
@@ -32,17 +31,9 @@ class Scene:
         return done.returncode, done.stdout or done.stderr
 
     def judged(self, *words: str) -> tuple[int, Any]:
-        """The answer, as soon as all judges agree: the flows of nodes follow a little later."""
-        found: list[tuple[int, Any]] = []
-
-        def agree() -> bool:
-            code, text = self.ask(*words, "-o", "json")
-            found[:] = [(code, json.loads(text))]
-            return bool(found[0][1]["agree"])
-
-        with suppress(TooLate):
-            self.cluster.eventually(agree, "agreement")
-        return found[0]
+        """Exit code and the answer."""
+        code, text = self.ask(*words, "-o", "json")
+        return code, json.loads(text)
 
 
 def service(name: str, pod: str) -> Json:
@@ -63,11 +54,7 @@ def scene(cluster: Cluster) -> Iterator[Scene]:
     cluster.create(policy("far", "away"))
     places = {"here": "node1", "beside": "node1", "away": cluster.plan.nodes[-1]}
     pods = cluster.run_pods(NAMESPACE, *(pod_spec(NAMESPACE, name, node=node) for name, node in places.items()))
-    away = "--selector=kubernetes.io/service-name=web"
-    ready = "jsonpath={.endpoints[0].conditions.ready}=true"
-    cluster.eventually(lambda: bool(cluster.all("endpointslices", NAMESPACE, away)), "the endpoints of a Service")
-    cluster.wait(ready, "endpointslices", away, namespace=NAMESPACE)
-    cluster.northbound("--wait=hv", "sync")
+    cluster.settle(NAMESPACE)
     yield Scene(cluster, {pod.name: pod for pod in pods})
     cluster.delete("namespace", NAMESPACE, wait=False)
 
@@ -117,6 +104,7 @@ def test_a_service(scene: Scene) -> None:
     assert {object_of(one) for one in said["judgements"]} == {f"services/{NAMESPACE}/empty"}
 
 
+@on_demand  # tests/e2e/paths asks these kinds of ends too
 def test_nodes_and_addresses(scene: Scene) -> None:
     gateway = scene.cluster.get("subnet", "ovn-default")["spec"]["gateway"].split(",")[0]
     for source, target in (

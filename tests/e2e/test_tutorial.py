@@ -13,7 +13,7 @@ from tests.thorough import on_demand
 from tests.workshop import Workshop
 
 
-@on_demand  # test_packages.py brings a package into the cluster too
+@on_demand
 def test_a_new_plugin_changes_a_pod(cluster: Cluster, tmp_path: Path) -> None:
     plan = cluster.plan
     kubeconfig = f"--kubeconfig={plan.kubeconfig}"

@@ -7,7 +7,8 @@ from collections.abc import Iterator
 
 import pytest
 
-from tests.e2e.cluster import TOOLS, Cluster, Json, ping, pod_spec, subnet_spec
+from tests.e2e.cluster import TOOLS, Cluster, Json, pod_spec, subnet_spec
+from tests.thorough import on_demand
 
 NETWORK, VLAN, SUBNET = "e2e-phys", "e2e-flat", "e2e-wire"
 
@@ -38,6 +39,7 @@ def on_wire(cluster: Cluster) -> Iterator[tuple[str, set[str]]]:
         cluster.delete("subnet", SUBNET)
 
 
+@on_demand
 def test_a_pod_in_the_network_of_the_nodes(cluster: Cluster, namespace: str, on_wire: tuple[str, set[str]]) -> None:
     node, had = on_wire
     cluster.wait("jsonpath={.status.ready}=true", f"provider-network/{NETWORK}")
@@ -51,9 +53,10 @@ def test_a_pod_in_the_network_of_the_nodes(cluster: Cluster, namespace: str, on_
     notes = {"ovn.kubernetes.io/logical_switch": SUBNET}
     [pod] = cluster.run_pods(namespace, pod_spec(namespace, "wired", node=node, image=TOOLS, command=("sleep", "inf"), notes=notes))
     assert block[99] < ipaddress.IPv4Address(pod.addresses["4"]) < block[121]
+    cluster.settle()
     for other in cluster.plan.nodes[:-1]:
-        cluster.inside(pod, *ping(cluster.node_address(other, "4")))
-        cluster.on(other, *ping(pod.addresses["4"]))
+        cluster.pings(pod, cluster.node_address(other, "4"))
+        cluster.pings(other, pod.addresses["4"])
 
     cluster.delete("pod", pod.name, namespace=namespace)
     cluster.delete("provider-network", NETWORK, wait=False)

@@ -8,14 +8,17 @@ from collections.abc import Callable
 import pytest
 
 from tests.e2e.cluster import SYSTEM, Cluster, Json, Pod, pod_spec
-from tests.e2e.test_restart import NAMESPACE, PING, PORT, PROBE, Stream, answers, pings, pods
+from tests.e2e.interfaces import Neighbours
+from tests.e2e.test_restart import NAMESPACE, PING, PORT, PROBE, Stream, interfaces, pings, pods
 
-__all__ = ["pods"]
+__all__ = ["interfaces", "pods"]
 
 WORKLOADS = ("deployment/ovn-central", "daemonset/ovs-ovn", "daemonset/kube-ovn-cni", "deployment/kube-ovn-controller")
 
 
-def test_connections_outlive_an_upgrade(cluster: Cluster, pods: tuple[Pod, Pod], record: Callable[[str, object], None]) -> None:
+def test_connections_outlive_an_upgrade(
+    cluster: Cluster, pods: tuple[Pod, Pod], interfaces: Neighbours, record: Callable[[str, object], None]
+) -> None:
     client, server = pods
     entry = cluster.kubectl_argv("-n", NAMESPACE, "exec", "-i", client.name, "--")
     ping = Stream([*entry, "sh", "-c", PING.format(server.addresses["4"])])
@@ -26,11 +29,13 @@ def test_connections_outlive_an_upgrade(cluster: Cluster, pods: tuple[Pod, Pod],
         for workload in WORKLOADS:
             cluster.kubectl("-n", SYSTEM, "rollout", "status", workload, "--timeout=10m", timeout=610)
         cluster.steady()
-        cluster.eventually(lambda: answers(cluster, client, server.addresses["4"]), "pings after an upgrade")
+        cluster.settle()
+        cluster.pings(client, server.addresses["4"])
     finally:
         figures, held = pings(ping.end()), json.loads(tcp.end())
     record("upgrade", {"ping4": figures, "tcp4": held})
     assert held["sent"] == held["came"] > 0
+    interfaces.talk()
 
 
 BROKEN = """mkdir /broken; printf '#!/bin/sh\\n[ "$1" = --version ]\\n' >/broken/ovn-controller; chmod +x /broken/ovn-controller
@@ -58,4 +63,5 @@ def test_a_broken_switch_stops_at_the_first_node_and_leaves_it_working(cluster: 
         cluster.kubectl("-n", SYSTEM, "rollout", "undo", "daemonset/ovs-ovn")
     cluster.eventually(lambda: set(switches()) == old, "only the old Pods")
     late = cluster.run_pods(NAMESPACE, pod_spec(NAMESPACE, "after-broken", node=node))[0]
-    cluster.eventually(lambda: answers(cluster, pods[0], late.addresses["4"]), "pings to that node")
+    cluster.settle()
+    cluster.pings(pods[0], late.addresses["4"])

@@ -40,18 +40,13 @@ class Scene:
         """The addresses of the host in *vlan*, or of the GATEWAY."""
         return datacentre.addresses(self.cluster.plan, vlan, number).split(",")
 
-    def from_host(self, vlan: int, *pods: Pod) -> str:
-        addresses = [address for pod in pods for address in pod.addresses.values()]
-        return run(datacentre.on_host(self.cluster.plan, f"vlan{vlan}", *pings(addresses)), timeout=120)
-
     def from_pod(self, pod: Pod, addresses: Sequence[str], mtu: int = NIC_MTU) -> str:
-        return self.cluster.inside(pod, *pings(addresses, mtu))
-
-
-def pings(addresses: Sequence[str], mtu: int = NIC_MTU) -> list[str]:
-    """Packets of *mtu* bytes, which nobody may fragment. Fails if one of *addresses* does not answer."""
-    asks = [f"ping -n -c 1 -i 0.2 -w 30 -M do -s {mtu - (48 if ':' in address else 28)} {address}" for address in addresses]
-    return ["sh", "-ec", "\n".join(asks)]
+        """Pings with packets of *mtu* bytes, which nobody may fragment."""
+        said = ""
+        for address in addresses:
+            headers = 48 if ":" in address else 28
+            said += self.cluster.pings(pod, address, "-M", "do", "-s", str(mtu - headers))
+        return said
 
 
 def nic(cluster: Cluster, node: str) -> str:
@@ -91,7 +86,9 @@ def scene(cluster: Cluster, nics: dict[str, str], newcomer: list[str]) -> Iterat
         assert "1 received" in run([*newcomer, commands], timeout=300)
         tills = subnet_spec(SUBNET, blocks, vlan="e2e-shop", gateway=gateway, excludeIps=host.split(","))
         cluster.create(namespace_spec(NAMESPACE), VLAN_20, tills)
-        yield Scene(cluster, cluster.pod("default", "printer"), *cluster.run_pods(NAMESPACE, *specs))
+        pods = cluster.run_pods(NAMESPACE, *specs)
+        cluster.settle()
+        yield Scene(cluster, cluster.pod("default", "printer"), *pods)
     finally:
         remove(cluster)
 
@@ -144,7 +141,7 @@ def test_interconnection(scene: Scene) -> None:
     scene.from_pod(scene.overlay, [*scene.printer.addresses.values(), *scene.host(10)], OVERLAY_MTU)
     scene.from_pod(scene.desk, [*scene.overlay.addresses.values()], OVERLAY_MTU)
     for address in scene.cluster.get("service", "a", "default")["spec"]["clusterIPs"]:
-        assert scene.cluster.inside(scene.desk, *curl(address, 80, "hostname"))
+        assert all(scene.cluster.answers(scene.desk, curl(address, 80, "hostname")))
 
 
 def test_nics_are_as_before_when_the_network_is_deleted(scene: Scene, nics: dict[str, str]) -> None:

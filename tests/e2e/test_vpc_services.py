@@ -7,8 +7,6 @@ from collections.abc import Iterator
 
 import pytest
 
-from ovnloom.sandbox import datacentre
-from ovnloom.sandbox.command import CommandFailed, run
 from ovnloom.sdk.names import EXTERNAL_SUBNET, LOAD_BALANCER_CLASS
 from tests.e2e.cluster import AGNHOST, PORT, SYSTEM, Cluster, Json, Pod, namespace_spec, pod_spec, subnet_spec
 
@@ -65,32 +63,31 @@ def patch(cluster: Cluster, kind: str, name: str, change: Json, namespace: str =
 
 
 def test_a_host_outside_reaches_the_service(cluster: Cluster, web: Pod) -> None:
-    def seen() -> str:
-        """The address of the host, as the Pod sees it."""
-        [ingress] = cluster.get("service", "web", NAME)["status"]["loadBalancer"].get("ingress") or [{}]
-        if ingress.get("ipMode") != "Proxy":
-            return ""
-        return run(datacentre.on_host(cluster.plan, "vlan10", "curl", "-s", "-m", "2", f"http://{ingress['ip']}/clientip"), timeout=60)
+    def ingress() -> Json:
+        [entry] = cluster.get("service", "web", NAME)["status"]["loadBalancer"].get("ingress") or [{}]
+        return dict(entry)
 
     def records() -> list[Json]:
         return [ip for ip in cluster.all("ips.kubeovn.io") if (ip["spec"].get("podType"), ip["spec"].get("namespace")) == ("Service", NAME)]
 
-    cluster.eventually(lambda: seen().startswith("172.28.10."), "the Service at its address outside")
+    cluster.eventually(lambda: ingress().get("ipMode") == "Proxy", "the Service's external address")
+    cluster.settle(NAME)
+    assert cluster.source("vlan10", ingress()["ip"], 80) == HOST
     assert len(records()) == 1
     patch(cluster, "service", "web", {"spec": {"type": "ClusterIP", "loadBalancerClass": None}}, NAME)
     cluster.eventually(lambda: not records(), "the end of its address")
 
 
 def test_the_vpc_has_a_dns_server(cluster: Cluster, web: Pod) -> None:
-    def answer(name: str) -> str:
-        return cluster.inside(web, "nslookup", f"{name}.svc.cluster.local.", vip)
+    def answer(name: str) -> list[str]:
+        return cluster.dig(web, f"@{vip}", f"{name}.svc.cluster.local.")
 
     cluster.wait("condition=Ready", f"vpc-dns/{NAME}")
     vip = cluster.get("vpc-dns", NAME)["status"]["vip"]
     own = cluster.get("service", "web", NAME)["spec"]["clusterIP"]
-    cluster.eventually(lambda: own in answer(f"web.{NAME}"), "the name of the Vpc's own Service")
-    with pytest.raises(CommandFailed):
-        answer(f"ovn-nb.{SYSTEM}")
+    cluster.settle(SYSTEM)
+    assert answer(f"web.{NAME}") == [own]
+    assert answer(f"ovn-nb.{SYSTEM}") == []
 
     patch(cluster, "deployment", SERVER, {"spec": {"replicas": 0}})
     cluster.wait("jsonpath={.spec.replicas}=1", f"deployment/{SERVER}", namespace=SYSTEM)

@@ -24,7 +24,9 @@ def pods(cluster: Cluster) -> Iterator[list[Pod]]:
     specs = [pod_spec(name, "web", node="node2", image=AGNHOST) for name in VPCS]
     for spec in specs:
         spec["spec"]["containers"][0] |= PROBES
-    yield [pod for name, spec in zip(VPCS, specs, strict=True) for pod in cluster.run_pods(name, spec)]
+    started = [cluster.run_pods(name, spec)[0] for name, spec in zip(VPCS, specs, strict=True)]
+    cluster.settle()
+    yield started
     cluster.delete("namespace", *VPCS)
     cluster.delete("subnet", *(f"{name}-pods" for name in VPCS))
     cluster.delete("vpc", *VPCS, wait=False)
@@ -34,9 +36,10 @@ def test_probes_names_and_the_api_server(cluster: Cluster, pods: list[Pod]) -> N
     assert pods[0].addresses != pods[1].addresses
     [api, *_] = cluster.get("service", "kubernetes", "default")["spec"]["clusterIPs"]
     url = f"https://{f'[{api}]' if ':' in api else api}/version"
+    kind = "AAAA" if ":" in api else "A"
     for pod in pods:
-        assert api in cluster.inside(pod, "nslookup", "kubernetes.default.svc.cluster.local")
-        assert json.loads(cluster.inside(pod, "curl", "-sk", "-m", "30", url))["gitVersion"]
+        assert api in cluster.dig(pod, kind, "kubernetes.default.svc.cluster.local")
+        assert json.loads(cluster.answer(pod, ("curl", "-sk", "-m", "30", url)))["gitVersion"]
 
 
 def test_pods_of_the_default_vpc_do_not_get_in_by_the_node(cluster: Cluster, pods: list[Pod]) -> None:

@@ -1,4 +1,4 @@
-"""The switch of a node is replaced while its Pod pings every 10 ms and holds a TCP connection, on the kernel's datapath."""
+"""The switch of a node is replaced or gets ports while its Pod pings every 10 ms and holds a TCP connection, on the kernel's datapath."""
 
 from __future__ import annotations
 
@@ -14,6 +14,16 @@ from tests.packaging.switches import SwitchNode, connects, traffic, two_nodes
 
 pytestmark = pytest.mark.kernel
 
+PORTS_COME_AND_GO = """set -e
+for number in $(seq 10); do
+  ip link add new$number up type veth peer name peer$number
+  ovs-vsctl add-port br-int new$number -- set Interface new$number external_ids:iface-id=new$number
+done
+for number in $(seq 10); do
+  ovs-vsctl del-port new$number
+  ip link delete new$number
+done
+"""
 DAEMONS_OF_NOBODY = """set -e
 chown -R nobody: /run/openvswitch /run/ovn /etc/openvswitch
 caps=+net_admin,+net_raw,+net_broadcast socket=unix:/run/openvswitch/db.sock
@@ -33,6 +43,13 @@ def node(tmp_path_factory: pytest.TempPathFactory) -> Iterator[SwitchNode]:
 
 def conntrack_zones(node: SwitchNode) -> dict[str, str]:
     return dict(re.findall(r'ct-zone-(\w+)="(\d+)"', node.box.run("ovs-vsctl", "get", "Bridge", "br-int", "external_ids")))
+
+
+def test_ports_that_come_and_go_lose_nothing(node: SwitchNode) -> None:
+    """The userspace datapath has the limitation tunnel-route-reload here."""
+    with traffic(node) as lost:
+        node.box.shell(PORTS_COME_AND_GO)
+    assert lost.pings == 0
 
 
 def test_a_handover_loses_nothing(node: SwitchNode) -> None:

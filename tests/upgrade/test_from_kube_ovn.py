@@ -40,7 +40,7 @@ OVN_FIP, OVN_SNAT, NAT_FIP, NAT_SNAT = in_vlan(10, 150), in_vlan(10, 151), manag
 WIRE = "ovn-vpc-external-network"
 KILLED_AFTER = 2  # seconds in a step
 SERVICE, NODE_PORT = "10.96.9.9", 30700
-STALLED_BY_ROLLBACK = ("SNAT of the NAT gateway",)  # Kube-OVN's gateway forwards before it has its rules
+STALLED_BY_ROLLBACK = ("SNAT of the NAT gateway",)  # the limitation rollback-snat
 PODS = {  # Namespace, node and address
     "client": ("shop", "node1", "10.16.9.1"),
     "server": ("shop", "node2", "10.16.9.2"),
@@ -141,8 +141,8 @@ def traffic_of(cluster: Cluster) -> Traffic:
 
     paths = {
         "Pod to Pod, by a policy": Path(within["client"], PODS["server"][2]),
-        # A restarted userspace switch cannot translate a backend's retransmission, which resets the connection (docs/upgrade.md).
-        "ClusterIP": Path(within["stranger"], SERVICE, pings=False, probe="upload"),
+        "ClusterIP": Path(within["stranger"], SERVICE, pings=False, limitation="switch-restart-reset"),
+        "ClusterIP, data from the client only": Path(within["stranger"], SERVICE, pings=False, probe="upload"),
         "ClusterIP, to the client itself": Path(within["client"], SERVICE, pings=False),
         "NodePort": Path(outside, management(2), NODE_PORT, pings=False),
         "natOutgoing": Path(within["client"], management(OUTSIDE)),

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import warnings
 from collections.abc import Callable, Container, Iterator, Mapping
 from contextlib import contextmanager
 from dataclasses import dataclass, field
@@ -34,11 +35,14 @@ Place = Callable[..., list[str]]  # the command line that runs its arguments the
 
 
 class Path(NamedTuple):
+    """With a *limitation*, the name of a row in docs/limitations.md, the connection may be reset. It may not fail in another way."""
+
     source: Place
     address: str
     port: int = ECHO_PORT
     pings: bool = True
     probe: str = "hold"
+    limitation: str = ""
 
 
 def inside(cluster: Cluster, pod: Pod) -> Place:
@@ -88,6 +92,9 @@ class Traffic:
             print("\n".join(f"{name}: {json.dumps(figure)}" for name, figure in self.figures.items()))
         assert not {name: self.figures[name] for name in self.forbidden if self.figures[name]["arrived"] or not self.figures[name]["sent"]}
         connections = {name: self.figures[name]["tcp"] for name in self.paths}
+        for name, path in self.paths.items():
+            if path.limitation and "ConnectionResetError" in connections[name].get("error", ""):
+                warnings.warn(f"known failure {path.limitation}: {name}: {connections.pop(name)['error']}", stacklevel=1)
         assert not {name: tcp for name, tcp in connections.items() if "error" in tcp or tcp["sent"] != tcp["came"]}
         pinged = {name: self.figures[name]["ping"] for name, path in self.paths.items() if path.pings and name not in may_stall}
         assert not {name: ping for name, ping in pinged.items() if "error" in ping or ping["lost_at_end"] > IN_FLIGHT}

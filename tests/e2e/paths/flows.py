@@ -11,7 +11,9 @@ from ovnloom.plugins.flows.history import PATIENCE
 from ovnloom.sandbox.cluster import ko_argv
 from ovnloom.sandbox.command import run
 from tests.e2e.cluster import Json
-from tests.e2e.paths.model import HAIRPIN, Case
+from tests.e2e.paths import verdicts
+from tests.e2e.paths.case import Case
+from tests.e2e.paths.model import HAIRPIN
 from tests.e2e.paths.network import NAMESPACE
 from tests.e2e.paths.probes import Outcome
 from tests.e2e.paths.site import Site
@@ -26,7 +28,10 @@ def disagreements(site: Site, results: Sequence[tuple[Case, Outcome]], began: fl
     while in_vain < ROUNDS:
         if wrong:
             cases = [case for case, _ in wrong]
-            results = list(zip(cases, site.probes.ask([case.request for case in cases], gently=True), strict=True))
+            outcomes = verdicts.ask(site, cases)
+            results = list(zip(cases, outcomes, strict=True))
+            if faults := [(case, text) for case, outcome in results if (text := case.fault(outcome))]:
+                return faults
         time.sleep(PATIENCE + 1)  # the collector holds a sample for so long
         by_pod = shown(site, began)
         if not (wrong := [(case, text) for case, outcome in results if (text := fault(case, outcome, by_pod, case.receiver in pods))]):
@@ -56,8 +61,8 @@ def fault(case: Case, outcome: Outcome, by_pod: dict[str, list[Json]], to_pod: b
         flows = [flow for flow in flows if flow["source"]["address"] == (flow[side]["address"] if source in HAIRPIN else source)]
     else:
         flows = [flow for flow in flows if flow["port"] == request.port]
-    verdicts = {flow["verdict"] for flow in flows}
+    seen = {flow["verdict"] for flow in flows}
     if case.sources:
-        return "" if "allowed" in verdicts else f"no flow shows it as allowed ({verdicts})"
+        return "" if "allowed" in seen else f"no flow shows it as allowed ({seen})"
     named = any(rule["action"] == "drop" for flow in flows for rule in flow.get("rules", ()))
-    return "" if named and "allowed" not in verdicts else f"no flow shows the rule that drops it ({verdicts})"
+    return "" if named and "allowed" not in seen else f"no flow shows the rule that drops it ({seen})"

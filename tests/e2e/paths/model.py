@@ -3,11 +3,11 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
-from enum import StrEnum
-from typing import NamedTuple
 
+from tests.e2e.paths import limitations
+from tests.e2e.paths.case import HOSTS, LARGE, NODES, PODS_OF_ITS_VPC, Case, Peer
 from tests.e2e.paths.network import CLOSED_PORT, FAR_VLAN, PORT, Addresses, Server
-from tests.e2e.paths.probes import End, Outcome, Request
+from tests.e2e.paths.probes import End, Request
 from tests.e2e.paths.site import Site
 from tests.e2e.paths.table import (
     BY_GATEWAY_NODES,
@@ -20,7 +20,6 @@ from tests.e2e.paths.table import (
     ON_VLANS,
     WHOLE_ADDRESS,
     Host,
-    Mtu,
     Place,
     Policy,
     WayIn,
@@ -28,52 +27,12 @@ from tests.e2e.paths.table import (
 )
 
 HAIRPIN = ("169.254.42.1", "fdc7:6f76:6e6c::1")
-LARGE = {Mtu.USUAL: 2500, Mtu.SMALLER: 1300}  # bytes: above the Pod's MTU
-
-
-class Peer(StrEnum):
-    ITSELF = "the Pod itself"
-    NEIGHBOUR = "Pod on the same node"
-    POD = "Pod on another node"
-    U2O_POD = "Pod on a VLAN with u2o"
-    PEERED_POD = "Pod of the peered Vpc"
-    DEFAULT_POD = "Pod of the default Vpc"
-    TRANSLATED_POD = "Pod of another Vpc behind SNAT"
-    GATEWAY_POD = "Pod of another Vpc behind a gateway"
-    OWN_NODE = "its node"
-    NODE = "another node"
-    HOST = "host on the VLAN"
-    U2O_HOST = "host on a VLAN with u2o"
-    FAR_HOST = "host behind the router"
-    ROUTED_HOST = "host with a route through a node"
-
-
-PODS_OF_ITS_VPC, NODES = {Peer.NEIGHBOUR, Peer.POD, Peer.U2O_POD}, {Peer.OWN_NODE, Peer.NODE}
-PODS_OF_OTHER_VPCS = {Peer.DEFAULT_POD, Peer.TRANSLATED_POD, Peer.GATEWAY_POD}
-HOSTS = {Peer.HOST, Peer.U2O_HOST, Peer.FAR_HOST, Peer.ROUTED_HOST}
-
-
-class Case(NamedTuple):
-    """*receiver* gets *request* from one of *sources*, and the reply arrives. Without *sources* a policy drops it."""
-
-    server: Server
-    way: WayIn | None  # None for the Pod's own connections
-    peer: Peer
-    request: Request
-    receiver: str
-    sources: frozenset[str]
-
-    def fault(self, outcome: Outcome) -> str:
-        """Empty if *outcome* is as promised."""
-        if not self.sources:
-            return "passes the policy" if outcome.seen else ""
-        if not outcome.seen:
-            return f"request lost ({outcome.failure})"
-        if set(outcome.seen) != {self.receiver}:
-            return f"request reaches {', '.join(outcome.seen)}"
-        if (source := outcome.seen[self.receiver]) not in self.sources:
-            return f"wrong source ({source})"
-        return f"reply lost ({outcome.failure})" if outcome.failure else ""
+# When a Pod asks itself, its egress rules see the front's port, which they do not allow. A NetworkPolicy applies after load balancing,
+# and always lets a Pod reach its own node.
+OWN_EGRESS_RULES_DROP = {
+    Policy.ITSELF: {WayIn.NODE_PORT, WayIn.GATEWAY_DNAT},
+    Policy.SECURITY_GROUP: set(WayIn) - WHOLE_ADDRESS,
+}
 
 
 def all_cases(site: Site) -> list[Case]:
@@ -89,11 +48,12 @@ def cases(site: Site, server: Server) -> Iterator[Case]:
     for way, (addresses, port) in ways.items():
         for peer, client in peers(site, server, way).items():
             if sources := source_seen_by_pod(site, server, way, peer, client):
-                for request in requests(site, server, way, peer, client, addresses, port):
-                    yield Case(server, way, peer, request, server.pod.name, frozenset(sources))
+                for request in requests(site, server, way, client, addresses, port):
+                    yield classified(site, Case(server, way, peer, request, server.pod.name, frozenset(sources)))
     for peer, host in hosts_outside(site, server).items():
-        for request in requests(site, server, None, peer, site.server(server), host.addresses, PORT):
-            yield Case(server, None, peer, request, host.name, frozenset(sources_seen_outside(site, server, request.family)))
+        for request in requests(site, server, None, site.server(server), host.addresses, PORT):
+            sources = frozenset(sources_seen_outside(site, server, request.family))
+            yield classified(site, Case(server, None, peer, request, host.name, sources))
     if site.with_policies:
         yield from forbidden(site, server, "tcp")
 
@@ -105,52 +65,22 @@ def forbidden(site: Site, server: Server, protocol: str) -> Iterator[Case]:
         yield Case(server, WayIn.ADDRESS, Peer.POD, request, server.pod.name, frozenset())
 
 
-def requests(site: Site, server: Server, way: WayIn | None, peer: Peer, client: End, addresses: Addresses, port: int) -> Iterator[Request]:
-    whole_address, policy = way is None or way in WHOLE_ADDRESS, server.target.policy if site.with_policies else None
+def requests(site: Site, server: Server, way: WayIn | None, client: End, addresses: Addresses, port: int) -> Iterator[Request]:
+    whole_address = way is None or way in WHOLE_ADDRESS
+    policy = server.target.policy if site.with_policies else None
     for address in addresses.values():
-        every = [Request(client, address, port, "tcp"), Request(client, address, port, "udp")]
-        every.append(every[-1]._replace(size=LARGE[server.target.mtu]))
-        if peer == Peer.ROUTED_HOST and server.target.host != Host.WORKER:
-            del every[1:]  # a node that has not seen a UDP request masquerades the reply
+        yield Request(client, address, port, "tcp")
+        yield Request(client, address, port, "udp")
+        yield Request(client, address, port, "udp", LARGE[server.target.mtu])
         if whole_address and policy != Policy.ITSELF:  # a NetworkPolicy cannot name ICMP
-            every.append(Request(client, address, 0, "icmp"))
-        if loses_large_replies(site, server, way, peer):
-            every = [request for request in every if request.size != LARGE[Mtu.USUAL]]
-        for request in every:
-            limit = userspace_limit(site, server, way, peer, request) if site.userspace else ""
-            if not (limit and limit in site.warnings(server)):
-                yield request
+            yield Request(client, address, 0, "icmp")
 
 
-def loses_large_replies(site: Site, server: Server, way: WayIn | None, peer: Peer) -> bool:
-    """The reply to a translated client goes to an external address of its Vpc, where the smallest MTU applies. Its rule has to say so."""
-    if peer == Peer.ITSELF and way in BY_NAT_GATEWAY:
-        return "UDP replies above" in site.snat_warnings(server)
-    ways = BY_NAT_GATEWAY | FLOATING if site.userspace else {WayIn.DISTRIBUTED_FIP}
-    return peer == Peer.TRANSLATED_POD and way in ways and "UDP replies above" in site.snat_warnings(translated_client(site, server))
-
-
-def userspace_limit(site: Site, server: Server, way: WayIn | None, peer: Peer, request: Request) -> str:
-    """For the limits of that datapath in the manual: what the rule or the Subnet has to say. Otherwise the packet has to pass."""
-    target, is_ipv6 = server.target, request.family == "6"
-    if peer == Peer.TRANSLATED_POD and way in BY_ROUTER - FLOATING:  # too many recirculations
-        has_snat = target.way_out in (WayOut.EIP, WayOut.SNAT, WayOut.SNAT_RULE, WayOut.SOURCE_ROUTE)
-        if request.size or (has_snat and target.host == Host.GATEWAY):
-            return "behind the NAT of another Vpc"
-    if (peer, way) == (Peer.ITSELF, WayIn.DISTRIBUTED_FIP) and target.place in CUSTOM_VPCS:
-        return "may not reach itself"
-    if not request.size:
-        return ""
-    if target.way_in == WayIn.DISTRIBUTED_FIP and way != WayIn.ADDRESS and not is_ipv6:
-        return "fragments do not pass"
-    if peer in NODES | HOSTS:
-        return ""
-    if target.mtu == Mtu.SMALLER:
-        services = {WayIn.CLUSTER_IP, WayIn.SWITCH_LB, WayIn.NODE_PORT, WayIn.LOCAL_NODE_PORT}
-        translating = BY_ROUTER | services | (BY_NAT_GATEWAY if peer == Peer.TRANSLATED_POD else set())
-        return "UDP packets above" if is_ipv6 and way in translating else ""
-    narrow = any(other.vpc is server.vpc and other.target.mtu == Mtu.SMALLER for other in site.servers)
-    return "UDP packets above" if narrow and way in BY_ROUTER and peer in PODS_OF_OTHER_VPCS else ""
+def classified(site: Site, case: Case) -> Case:
+    """Marks *case* if a policy forbids it, or if it is a known failure."""
+    if site.with_policies and case.peer == Peer.ITSELF and case.way in OWN_EGRESS_RULES_DROP.get(case.server.target.policy, ()):
+        return case._replace(sources=frozenset())
+    return case._replace(limitation=limitations.limitation_of(site, case))
 
 
 def peers(site: Site, server: Server, way: WayIn) -> dict[Peer, End]:
@@ -166,7 +96,7 @@ def peers(site: Site, server: Server, way: WayIn) -> dict[Peer, End]:
     }
     if place in CUSTOM_VPCS:
         everybody[Peer.DEFAULT_POD] = site.pod(network.default_vpc.clients[other])
-    everybody[Peer.TRANSLATED_POD] = site.pod(translated_client(site, server).pod)
+    everybody[Peer.TRANSLATED_POD] = site.pod(site.translated_client(server).pod)
     everybody[Peer.GATEWAY_POD] = site.pod(gateway_client(site, server).pod)
     if place in (Place.DEFAULT, Place.SECOND) and way == WayIn.ADDRESS:
         everybody[Peer.ROUTED_HOST] = site.routed_host
@@ -177,10 +107,6 @@ def peers(site: Site, server: Server, way: WayIn) -> dict[Peer, End]:
     if place not in ON_VLANS and (vlans := [each.subnet.vlan for each in network.servers if each.target.place == Place.U2O]):
         everybody[Peer.U2O_HOST] = site.host(vlans[0])
     return everybody
-
-
-def translated_client(site: Site, server: Server) -> Server:
-    return next(client for client in site.network.translated_clients if client.vpc is not server.vpc)
 
 
 def gateway_client(site: Site, server: Server) -> Server:
@@ -204,14 +130,12 @@ def source_seen_by_pod(site: Site, server: Server, way: WayIn, peer: Peer, clien
         leaves_by_node = server.target.way_out in (WayOut.DISTRIBUTED, *BY_GATEWAY_NODES) and server.target.way_in not in BY_ROUTER
         return own if server.target.host == Host.WORKER or leaves_by_node else nobody
     if peer == Peer.TRANSLATED_POD:
-        return set(translated_client(site, server).outside.values()) if way in EXTERNAL else nobody
+        return set(site.translated_client(server).outside.values()) if way in EXTERNAL else nobody
     if way in EXTERNAL:
         if peer in PODS_OF_ITS_VPC and place in CUSTOM_VPCS:  # these clients have no way out
             return own if way not in FLOATING | BY_NAT_GATEWAY else nobody
         if peer in PODS_OF_ITS_VPC:
             return own | its_node if way in BY_NAT_GATEWAY else own
-        if peer in NODES and way == WayIn.ROUTER_LB and place not in CUSTOM_VPCS:  # its condition says so
-            return nobody
         return {Peer.PEERED_POD: nobody, Peer.DEFAULT_POD: its_node}.get(peer, own)
     if way in BY_NODE:
         front_node = site.node_addresses(site.front_node(server))
@@ -233,14 +157,10 @@ def source_seen_by_pod(site: Site, server: Server, way: WayIn, peer: Peer, clien
 def source_seen_by_itself(site: Site, server: Server, way: WayIn) -> set[str]:
     if way in (WayIn.ADDRESS, WayIn.VIP):  # nothing leaves the Pod
         return set()
-    # Its own egress rules see the front's port, which they do not allow. A NetworkPolicy applies after the switch has balanced.
-    blocked = {Policy.ITSELF: {WayIn.NODE_PORT, WayIn.HOST_PORT, WayIn.GATEWAY_DNAT}, Policy.SECURITY_GROUP: set(WayIn) - WHOLE_ADDRESS}
-    if site.with_policies and way in blocked.get(server.target.policy, ()):
-        return set()
     if way in BY_NODE:
         return {*HAIRPIN, *site.node_addresses(server.pod.node), *site.node_addresses(site.front_node(server))}
     if way in BY_NAT_GATEWAY and server.target.place in CUSTOM_VPCS and server.target.way_out == WayOut.SECOND_EXTERNAL:
-        return set()  # it has no SNAT in the gateway's external Subnet
+        return set(server.pod.addresses.values())  # the limitation nat-gateway-hairpin
     if way in BY_NAT_GATEWAY:
         return {*server.front.values(), *(source for family in server.front for source in sources_seen_outside(site, server, family))}
     return set(server.front.values() if way in FLOATING and server.target.place in CUSTOM_VPCS else HAIRPIN)

@@ -6,9 +6,8 @@ from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from itertools import count
 
-from tests.e2e.cluster import SYSTEM, Json, crd_spec, namespace_spec, pod_spec, subnet_spec
+from tests.e2e.cluster import SYSTEM, Json, namespace_spec, pod_spec, subnet_spec
 from tests.e2e.interfaces import definition
-from tests.e2e.multus import GROUP, KIND, PLURAL
 from tests.e2e.paths.table import (
     BY_GATEWAY_NODES,
     BY_NAT_GATEWAY,
@@ -140,7 +139,6 @@ class Network:
         self.subnets: dict[str, Subnet] = {}
         self.vpcs: dict[str, Vpc] = {}
         self._numbers, self._vlans, self._node_ports = count(1), count(FIRST_POD_VLAN), count(31000)
-        self.base.append(crd_spec(GROUP, "v1", KIND, PLURAL, "Namespaced"))
         self.external, self.second_external = self._external("external", 20), self._external("paths-second", 10)
         self._balanced = self._overlay_block("")  # addresses of SwitchLBRules, outside all Subnets
         self.default_vpc = self._vpc(DEFAULT_VPC, enableExternal=True, extraExternalSubnets=[self.second_external.name])

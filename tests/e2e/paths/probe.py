@@ -2,7 +2,7 @@
 
 Each line on stdin is a JSON list: the name of a method of ``Probe``, and its arguments. The result is a line on stdout.
 A *space* is the path of a network namespace, or the MAC address of a Pod's eth0. Each request begins with a token, by which servers
-record whom they saw.
+record whom they saw. A request is sent once: the only patience is a long timeout, so that a busy machine delays it and loses nothing.
 """
 
 from __future__ import annotations
@@ -20,11 +20,15 @@ import time
 from collections.abc import Iterator
 from contextlib import contextmanager, suppress
 from pathlib import Path
+from typing import Any
 
 TOKEN = 16  # bytes
 STREAM = 200 * TOKEN  # of a TCP request and its reply, so that both have full segments
-ATTEMPTS, TIMEOUT = 3, 2.0  # the first packets may be spent on ARP and on learning the path's MTU
+SEQUENCE = 6  # the last digits of a flow's token count its packets
+RECONNECT = 1.0  # seconds after which a flow without a connection tries a new one
 INTERVAL = 0.2  # of flows
+DNS_PORT = 53
+TCP_INFO = struct.Struct("68xI28xI")  # tcpi_rtt and tcpi_total_retrans of linux/tcp.h
 CLONE_NEWNET, SIOCGIFHWADDR, ETH_P_ALL = 0x40000000, 0x8927, 3
 LIBC = ctypes.CDLL(None, use_errno=True)
 HOME = os.open("/proc/self/ns/net", os.O_RDONLY)
@@ -66,6 +70,18 @@ def echo_request(address: str, token: bytes) -> bytes:
     return struct.pack("!BBH", 8, 0, ~total & 0xFFFF) + body
 
 
+def dns_query(token: bytes) -> bytes:
+    labels = b"".join(bytes([len(label)]) + label for label in (token, b"cluster", b"local", b""))
+    return struct.pack("!6H", int(token) % 65536, 0x0100, 1, 0, 0, 0) + labels + struct.pack("!HH", 1, 1)
+
+
+def has_lost_a_syn(sock: socket.socket) -> bool:
+    """Tells loss from delay: the answer to a SYN that was only late echoes its timestamp, which gives a long round-trip time."""
+    info = sock.getsockopt(socket.IPPROTO_TCP, socket.TCP_INFO, TCP_INFO.size)
+    microseconds, retransmissions = TCP_INFO.unpack(info)
+    return retransmissions > 0 and microseconds < 900_000
+
+
 def icmp_type(packet: bytes, address: str) -> int:
     return packet[0] if ":" in address else packet[(packet[0] & 15) * 4]
 
@@ -74,7 +90,9 @@ class Probe:
     def __init__(self) -> None:
         self.paths: dict[str, str] = {}
         self.seen: dict[str, dict[str, str]] = {}  # by token: which server saw which source
-        self.times: dict[str, dict[str, float]] = {}  # by token: when each server last got it
+        self.times: dict[str, dict[str, float]] = {}  # by flow: when each server last got a packet of it
+        self.sent: dict[str, int] = {}  # by flow: the number of its next packet
+        self.repeated: list[tuple[int, float, asyncio.Task[str]]] = []  # which request, when it was sent, and its failure
         self.sources: set[str] = set()
         self.flows: list[asyncio.Task[None]] = []
         self.servers: list[asyncio.Server] = []
@@ -125,7 +143,7 @@ class Probe:
 
     def record(self, name: str, token: bytes, source: str) -> None:
         self.seen.setdefault(token.decode("latin-1"), {})[name] = source
-        self.times.setdefault(token.decode("latin-1"), {})[name] = time.time()
+        self.times.setdefault(token[:-SEQUENCE].decode("latin-1"), {})[name] = time.time()
 
     async def on_stream(self, name: str, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         with suppress(OSError, asyncio.IncompleteReadError):
@@ -148,24 +166,46 @@ class Probe:
             if icmp_type(packet, peer[0]) in (8, 128):
                 self.record(name, packet[-TOKEN:], peer[0])
 
-    async def ask(self, requests: list[tuple[str, str, str, str, int, str, int]], at_once: int) -> dict[str, str]:
+    async def ask(self, requests: list[tuple[str, float, str, str, str, int, str, int, float]], at_once: int) -> dict[str, str]:
         """By token, why a request got no reply from the address that it asked; empty if it got one."""
         limit = asyncio.Semaphore(at_once)
 
-        async def one(token: str, space: str, source: str, address: str, port: int, protocol: str, size: int) -> tuple[str, str]:
+        async def one(token: str, holds: float, *request: Any) -> tuple[str, str]:
             async with limit:
-                for _ in range(ATTEMPTS):
-                    try:
-                        with self.socket_for(space, address, protocol) as sock:
-                            if source:
-                                sock.bind((source, 0))
-                            await asyncio.wait_for(self.exchange(sock, token.encode(), address, port, size), TIMEOUT)
-                        return token, ""
-                    except OSError as error:
-                        failure = os.strerror(error.errno) if error.errno else "no reply"
-            return token, failure
+                sending = asyncio.create_task(self.send(token, *request))
+                await asyncio.wait([sending], timeout=holds)
+            return token, await sending
 
         return dict(await asyncio.gather(*(one(*request) for request in requests)))
+
+    async def send(self, token: str, space: str, source: str, address: str, port: int, protocol: str, size: int, seconds: float) -> str:
+        """Sends one request on a new socket, and returns why it failed."""
+        try:
+            with self.socket_for(space, address, protocol) as sock:
+                if source:
+                    sock.bind((source, 0))
+                await asyncio.wait_for(self.exchange(sock, token.encode(), address, port, size), seconds)
+        except OSError as error:
+            return os.strerror(error.errno) if error.errno else str(error) or "no reply"
+        return ""
+
+    async def start_repeating(self, requests: list[tuple[int, str, str, str, int, str, int, float]], interval: float) -> None:
+        """Sends each request again and again, each time on a new socket, until ``stop_repeating``."""
+
+        async def repeat() -> None:
+            while True:
+                for index, *request in requests:
+                    token = f"{len(self.repeated):0{TOKEN}}"
+                    self.repeated.append((index, time.time(), asyncio.create_task(self.send(token, *request))))
+                await asyncio.sleep(interval)
+
+        self.flows.append(asyncio.create_task(repeat()))
+
+    async def stop_repeating(self) -> list[tuple[int, float, str]]:
+        """Returns, for each time that a request was sent, its index, the time and its failure."""
+        await self.stop_flows()
+        repeated, self.repeated = self.repeated, []
+        return [(index, sent_at, await sending) for index, sent_at, sending in repeated]
 
     async def exchange(self, sock: socket.socket, token: bytes, address: str, port: int, size: int) -> None:
         """A connected socket takes replies from *address* only."""
@@ -174,12 +214,18 @@ class Probe:
         else:
             sock.connect((address, 0))  # asyncio would look up a service for the raw socket
         if sock.type == socket.SOCK_STREAM:
+            if has_lost_a_syn(sock):
+                raise OSError("the first SYN was lost")
             await self.loop.sock_sendall(sock, token.rjust(STREAM, b"."))
             received = 0
             while received < STREAM:
                 if not (part := await self.loop.sock_recv(sock, 65536)):
                     raise ConnectionResetError
                 received += len(part)
+            return
+        if port == DNS_PORT:
+            await self.loop.sock_sendall(sock, dns_query(token))
+            await self.loop.sock_recv(sock, 65536)
             return
         await self.loop.sock_sendall(sock, token.ljust(size, b".") if port else echo_request(address, token))
         while not (reply := await self.loop.sock_recv(sock, 65536)).endswith(token) or not (port or icmp_type(reply, address) in (0, 129)):
@@ -191,29 +237,37 @@ class Probe:
         return seen
 
     async def last_arrival(self, receivers: dict[str, str]) -> float:
-        """When any of these tokens last reached its receiver."""
-        return max((self.times.get(token, {}).get(name, 0) for token, name in receivers.items()), default=0)
+        """When any of these flows last reached its receiver."""
+        return max((self.times.get(flow, {}).get(name, 0) for flow, name in receivers.items()), default=0)
 
     async def start_flows(self, flows: list[tuple[str, str, str, str, int, str]]) -> None:
-        """Each keeps its socket, and sends its token until ``stop_flows``."""
+        """Each keeps its socket, and sends its name with a sequence number until ``stop_flows``."""
 
-        async def flow(token: str, space: str, source: str, address: str, port: int, protocol: str) -> None:
+        async def flow(name: str, space: str, source: str, address: str, port: int, protocol: str) -> None:
+            self.sent[name] = 0
             while True:  # until it has a connection
                 with suppress(OSError), self.socket_for(space, address, protocol) as sock:
                     if source:
                         sock.bind((source, 0))
-                    async with asyncio.timeout(TIMEOUT):
+                    async with asyncio.timeout(RECONNECT):
                         await self.loop.sock_connect(sock, (address, port))
                     while True:
+                        sock.getsockopt(socket.SOL_SOCKET, socket.SO_ERROR)  # an earlier ICMP error would take this packet's place
                         with suppress(OSError):
-                            sock.send(token.encode())
+                            sock.send(f"{name}{self.sent[name]:0{SEQUENCE}}".encode())
                             sock.recv(65536)
+                        self.sent[name] += 1
                         await asyncio.sleep(INTERVAL)
                 await asyncio.sleep(INTERVAL)
 
         self.flows += [asyncio.create_task(flow(*each)) for each in flows]
 
+    async def positions(self) -> dict[str, int]:
+        """Returns the number of each flow's next packet."""
+        return self.sent
+
     async def stop_flows(self) -> None:
+        self.sent = {}
         while self.flows:
             self.flows.pop().cancel()
 

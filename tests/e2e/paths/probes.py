@@ -5,15 +5,31 @@ from __future__ import annotations
 import json
 import subprocess
 import sys
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
+from contextlib import contextmanager
 from itertools import count
 from pathlib import Path
 from typing import Any, NamedTuple
 
 from tests.e2e.cluster import SYSTEM, Cluster
+from tests.e2e.paths.probe import SEQUENCE, TOKEN
 
 DATA_CENTRE = "data centre"
+
+
+class Patience(NamedTuple):
+    """Seconds for which an unanswered request *holds* up the next one, and after which it has failed.
+
+    Without the first, requests would pile up while a userspace switch waits for a processor, until its sockets overflow.
+    """
+
+    holds: float
+    timeout: float
+
+
+REPEATED_TIMEOUT = 5.0  # seconds
+HAS_TO_PASS, MAY_BE_LOST, HAS_TO_FAIL = Patience(2.0, 15.0), Patience(0.5, 2.0), Patience(0.1, 2.0)
 
 
 class End(NamedTuple):
@@ -24,6 +40,9 @@ class End(NamedTuple):
     space: str
     addresses: Mapping[str, str]
     bound: bool = False
+
+    def __hash__(self) -> int:
+        return hash(self.name)
 
 
 class Request(NamedTuple):
@@ -37,14 +56,20 @@ class Request(NamedTuple):
     def family(self) -> str:
         return "6" if ":" in self.address else "4"
 
-    def words(self, token: str) -> tuple[object, ...]:
+    def words(self) -> tuple[object, ...]:
         source = self.client.addresses[self.family] if self.client.bound else ""
-        return token, self.client.space, source, self.address, self.port, self.protocol
+        return self.client.space, source, self.address, self.port, self.protocol
 
 
 class Outcome(NamedTuple):
     failure: str  # empty if the reply arrived
     seen: Mapping[str, str]  # by the name of each server that got the request, its source
+
+
+class Sent(NamedTuple):
+    request: Request
+    at: float
+    failure: str
 
 
 class Probes:
@@ -56,8 +81,9 @@ class Probes:
         self._processes = {
             machine: subprocess.Popen(argv, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True) for machine, argv in commands.items()
         }
-        self._at_once = 2 if cluster.plan.machines else 40  # requests of each probe; emulated guests lose more than a few
-        self._tokens = (f"{number:016}" for number in count())
+        self._at_once = 2 if cluster.plan.machines else 8  # requests of each probe
+        self._tokens = (f"{number:0{TOKEN}}" for number in count())
+        self._flow_names = (f"f{number:0{TOKEN - SEQUENCE - 1}}" for number in count())
 
     def close(self) -> None:
         for process in self._processes.values():
@@ -71,14 +97,29 @@ class Probes:
     def claim(self, end: End, interface: str) -> None:
         self._call(end.machine, "claim", end.space, interface, [*end.addresses.values()])
 
-    def ask(self, requests: Sequence[Request], *, gently: bool = False) -> list[Outcome]:
-        """*gently*: fewer at once. A userspace switch that is too busy to cache its flows stays so while the load lasts."""
-        at_once = max(self._at_once // 5, 2) if gently else self._at_once
+    def ask(self, requests: Sequence[tuple[Request, Patience]]) -> list[Outcome]:
+        """Sends each request once."""
         tokens = [next(self._tokens) for _ in requests]
-        work = ((request.client, (*request.words(token), request.size)) for request, token in zip(requests, tokens, strict=True))
-        failures = {token: failure for answer in self._spread("ask", work, at_once) for token, failure in answer.items()}
+        work = []
+        for (request, patience), token in zip(requests, tokens, strict=True):
+            work.append((request.client, (token, patience.holds, *request.words(), request.size, patience.timeout)))
+        failures: dict[str, str] = {}
+        for answer in self._spread("ask", work, self._at_once):
+            failures |= answer
         seen = self.collect()
         return [Outcome(failures[token], seen.get(token, {})) for token in tokens]
+
+    @contextmanager
+    def repeating(self, requests: Sequence[Request], interval: float) -> Iterator[list[Sent]]:
+        """Sends *requests* again and again while the block runs. Afterwards the list has what became of each."""
+        sent: list[Sent] = []
+        work = [(request.client, (index, *request.words(), request.size, REPEATED_TIMEOUT)) for index, request in enumerate(requests)]
+        self._spread("start_repeating", work, interval)
+        try:
+            yield sent
+        finally:
+            for machine in self._processes:
+                sent += [Sent(requests[index], at, failure) for index, at, failure in self._call(machine, "stop_repeating")]
 
     def collect(self) -> dict[str, dict[str, str]]:
         """By token, what servers saw since the last call."""
@@ -92,10 +133,23 @@ class Probes:
         return float(max(self._call(machine, "last_arrival", receivers) for machine in self._processes))
 
     def start_flows(self, requests: Sequence[Request]) -> list[str]:
-        """Returns their tokens."""
-        tokens = [next(self._tokens) for _ in requests]
-        self._spread("start_flows", ((request.client, request.words(token)) for request, token in zip(requests, tokens, strict=True)))
-        return tokens
+        """Returns their names."""
+        names = [next(self._flow_names) for _ in requests]
+        self._spread("start_flows", ((request.client, (name, *request.words())) for request, name in zip(requests, names, strict=True)))
+        return names
+
+    def positions(self) -> dict[str, int]:
+        """Returns the number of each flow's next packet."""
+        positions: dict[str, int] = {}
+        for machine in self._processes:
+            positions |= self._call(machine, "positions")
+        return positions
+
+    def collect_flows(self) -> Iterator[tuple[str, int, str]]:
+        """Yields the flow, the number and the receiver of each packet that has arrived since the last call."""
+        for token, receivers in self.collect().items():
+            if token.startswith("f"):
+                yield from ((token[:-SEQUENCE], int(token[-SEQUENCE:]), receiver) for receiver in receivers)
 
     def stop_flows(self) -> None:
         for machine in self._processes:

@@ -6,9 +6,9 @@ from collections import Counter
 from collections.abc import Sequence
 from itertools import combinations
 
-from tests.e2e.paths.model import Case
+from tests.e2e.paths.case import Case
 
-MOST_GROUPS, MOST_VALUES = 30, 3
+MOST_GROUPS, MOST_VALUES = 12, 3
 
 
 def values(case: Case) -> tuple[str, ...]:

@@ -6,6 +6,7 @@ import subprocess
 from collections.abc import Iterable, Iterator, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack, contextmanager
+from itertools import chain
 
 from ovnloom.sandbox import datacentre
 from ovnloom.sandbox import network as wires
@@ -14,12 +15,13 @@ from ovnloom.sandbox.plan import GATEWAY, OUTSIDE, VLANS, in_vlan, in_vlan6
 from ovnloom.sandbox.ready import TooLate
 from tests.e2e.cluster import Cluster, Json, pod_of
 from tests.e2e.interfaces import hot_plug
+from tests.e2e.paths.neighbours import Neighbours
 from tests.e2e.paths.network import CLOSED_PORT, DEFAULT_VPC, FAR_VLAN, NAMESPACE, NOTE, OVERLAY, PORT, Addresses, Network, Pod, Server
 from tests.e2e.paths.probes import DATA_CENTRE, End, Probes
 from tests.e2e.paths.table import BY_NODE, Host, Place, Policy, WayIn, WayOut
 
 PODS_CPU_WEIGHT = "/sys/fs/cgroup/kubepods.slice/cpu.weight"
-WITHOUT_READY = ("Namespace", "CustomResourceDefinition", "NetworkAttachmentDefinition", "Vlan", "Service")
+WITHOUT_READY = ("Namespace", "NetworkAttachmentDefinition", "Vlan", "Service")
 
 
 def family_of(address: str) -> str:
@@ -35,6 +37,7 @@ class Site:
         self._macs: dict[str, str] = {}
         self._join: dict[str, list[str]] = {}
         self._warnings: dict[str, str] = {}
+        self.neighbours = Neighbours(cluster)
         self.probes: Probes
 
     # who takes part
@@ -66,6 +69,9 @@ class Site:
     def other_node(self, server: Server) -> str:
         """With three nodes it is neither the Pod's nor the gateway."""
         return next(node for node in self.network.nodes if node != server.pod.node)
+
+    def translated_client(self, server: Server) -> Server:
+        return next(client for client in self.network.translated_clients if client.vpc is not server.vpc)
 
     def front_node(self, server: Server) -> str:
         return self.other_node(server) if server.target.way_in == WayIn.NODE_PORT else server.pod.node
@@ -106,6 +112,16 @@ class Site:
                 undo.callback(cluster.on, node, "tee", PODS_CPU_WEIGHT, stdin=cluster.on(node, "cat", PODS_CPU_WEIGHT))
                 cluster.on(node, "tee", PODS_CPU_WEIGHT, stdin="10000")
             yield self
+
+    def settle(self) -> None:
+        self.neighbours.keep()
+        self.cluster.settle(NAMESPACE)
+
+    def leaks(self) -> list[str]:
+        """Returns the inner addresses that hosts on the external VLANs have heard since the last call."""
+        overlay = [subnet for subnet in self.network.subnets.values() if not subnet.vlan]
+        inner = tuple(chain.from_iterable(subnet.prefixes.values() for subnet in overlay))
+        return sorted(source for source in self.probes.heard() if source.startswith(inner))
 
     def add_policies(self) -> None:
         self.cluster.create(*self.network.policies())
@@ -226,14 +242,12 @@ class Site:
     def _remove_objects(self, first: int) -> None:
         paths, self.cluster.api.created[first:] = self.cluster.api.created[first:], []
         self.update("vpc", DEFAULT_VPC, spec={"enableExternal": None, "extraExternalSubnets": None})
-        crds = [path for path in paths if "/customresourcedefinitions/" in path]
-        for some in ([path for path in paths if path not in crds], crds):
-            for path in reversed(some):
-                try:
-                    self.cluster.api.request("DELETE", path, {"propagationPolicy": "Background"})
-                except CommandFailed as failed:
-                    assert failed.code == 404, failed
-            self.cluster.delete_paths(some)
+        for path in reversed(paths):
+            try:
+                self.cluster.api.request("DELETE", path, {"propagationPolicy": "Background"})
+            except CommandFailed as failed:
+                assert failed.code == 404, failed
+        self.cluster.delete_paths(paths)
 
 
 def by_family_of(addresses: Iterable[str]) -> Addresses:

@@ -6,30 +6,30 @@ The tests of a batch run in their order on one network.
 from __future__ import annotations
 
 import time
-from collections.abc import Callable, Iterator, Sequence
+from collections import defaultdict
+from collections.abc import Callable, Iterator
 from itertools import combinations
 from random import Random
 
 import pytest
 
 from tests.e2e.cluster import Cluster
-from tests.e2e.paths import changes, flows
-from tests.e2e.paths.model import Case, all_cases
+from tests.e2e.paths import changes, flows, limitations, policies, traces, verdicts
+from tests.e2e.paths.case import Case, Limitation
+from tests.e2e.paths.model import all_cases
 from tests.e2e.paths.network import Network
-from tests.e2e.paths.probes import Outcome
 from tests.e2e.paths.report import report, values
 from tests.e2e.paths.site import Site
 from tests.e2e.paths.table import covering, few
-from tests.e2e.paths.traces import disagreements
 from tests.thorough import FULL, on_demand
 
 BATCHES = 3  # of triples, so that the nodes have room for their Pods
-ROUNDS = 6  # of six seconds each at least: time for rules and health checks to reach all nodes
 Batch = tuple[Site, changes.Pairs]
 
 
 @pytest.fixture(scope="module", params=["pairs", *(f"triples-{number}" for number in range(BATCHES) if FULL)])
 def batch(cluster: Cluster, request: pytest.FixtureRequest) -> Iterator[Batch]:
+    cluster.alone()
     pods = covering(2) if request.param == "pairs" else covering(3)[int(request.param[-1]) :: BATCHES]
     pods = few() if cluster.plan.machines and request.param == "pairs" and not FULL else pods
     network = Network([target for targets in pods for target in targets], cluster.families, cluster.plan.nodes)
@@ -39,28 +39,36 @@ def batch(cluster: Cluster, request: pytest.FixtureRequest) -> Iterator[Batch]:
 
 
 def cases_to_ask(site: Site) -> list[Case]:
-    """All on demand. Otherwise enough that any three of their values meet which meet in some case."""
-    cases, met, chosen = all_cases(site), set[tuple[str, ...]](), []
+    """All on demand. Otherwise all that a policy forbids, and enough others that any three of their values meet which meet in some case.
+
+    Each known failure has a selection of its own, of pairs.
+    """
+    cases = all_cases(site)
+    met: dict[Limitation | None, set[tuple[str, ...]]] = defaultdict(set)
+    chosen = []
     for case in Random(0).sample(cases, len(cases)):
-        if FULL or not case.sources or not met.issuperset(combinations(values(case), 3)):
-            met.update(combinations(values(case), 3))
+        meetings = set(combinations(values(case), 2 if case.limitation else 3))
+        if FULL or not case.sources or not meetings <= met[case.limitation]:
+            met[case.limitation] |= meetings
             chosen.append(case)
     return chosen
 
 
-def wrong_ones(site: Site, cases: Sequence[Case]) -> list[tuple[Case, str]]:
-    """Those of *cases* that are wrong in every round, and those about which a trace or the flows say something else."""
-    outcomes: dict[int, Outcome] = {}
-    left = list(range(len(cases)))
-    site.cluster.northbound("--wait=hv", "sync")
+def check_paths(site: Site) -> None:
+    """Fails for a case that is wrong once, or about which a trace or the flows say something else."""
+    cases = cases_to_ask(site)
+    site.settle()
     began = time.time()
-    for number in range(ROUNDS):
-        outcomes |= zip(left, site.probes.ask([cases[index].request for index in left], gently=number > 0), strict=True)
-        left = [index for index in left if cases[index].fault(outcomes[index])]
-    small = [index for index, case in enumerate(cases) if not case.request.size]  # a trace knows no sizes
-    untrue = disagreements(site, [cases[index] for index in small], [outcomes[index] for index in small])
-    untrue += flows.disagreements(site, [(cases[index], outcomes[index]) for index in outcomes if index not in left], began)
-    return [(cases[index], cases[index].fault(outcomes[index])) for index in left] + untrue
+    faults, outcomes = verdicts.judge(site, cases)
+    wrong = [(cases[index], fault) for index, fault in faults.items()]
+    wrong += limitations.unlike_the_manual(site, list(zip(cases, outcomes, strict=True)))
+    leaks = site.leaks()
+    assert not wrong and not leaks, "\n".join([report(wrong, cases), "on the wire:", *leaks])
+
+    results = [(case, outcome) for case, outcome in zip(cases, outcomes, strict=True) if not case.limitation]
+    small = [(case, outcome) for case, outcome in results if not case.request.size]  # a trace knows no sizes
+    untrue = traces.disagreements(site, small) + flows.disagreements(site, results, began)
+    assert not untrue, report(untrue, cases)
 
 
 def follow_changes(site: Site, pairs: changes.Pairs) -> dict[str, float]:
@@ -71,12 +79,9 @@ def follow_changes(site: Site, pairs: changes.Pairs) -> dict[str, float]:
 
 def test_requests_and_replies_arrive(batch: Batch) -> None:
     site, _ = batch
-    cases = cases_to_ask(site)
-    wrong = wrong_ones(site, cases)
-    assert not wrong, report(wrong, cases)
+    check_paths(site)
 
 
-@on_demand
 def test_open_connections_follow_a_change(batch: Batch) -> None:
     site, pairs = batch
     follow_changes(site, pairs)
@@ -88,9 +93,14 @@ def test_each_kind_of_rule_changes_by_itself(batch: Batch, record: Callable[[str
     record("seconds until the old target gets nothing", {pair[0].target.way_in: follow_changes(site, [pair]) for pair in pairs})
 
 
+def test_policies_end_open_flows_and_stay_closed_while_edited(batch: Batch) -> None:
+    site, _ = batch
+    wrong = policies.add(site) + policies.edit(site)
+    assert not wrong, report(wrong, all_cases(site))
+
+
 def test_they_arrive_under_policies(batch: Batch) -> None:
     site, _ = batch
-    wrong = changes.add_policies(site)
-    cases = cases_to_ask(site)
-    wrong += wrong_ones(site, cases)
-    assert not wrong, report(wrong, cases)
+    if not site.with_policies:
+        site.add_policies()
+    check_paths(site)

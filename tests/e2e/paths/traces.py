@@ -9,7 +9,7 @@ from ovnloom.sandbox.cluster import ko_argv
 from ovnloom.sandbox.command import run
 from ovnloom.sandbox.plan import bracketed
 from tests.e2e.cluster import Json
-from tests.e2e.paths.model import Case, Peer
+from tests.e2e.paths.case import Case, Peer
 from tests.e2e.paths.network import NAMESPACE
 from tests.e2e.paths.probes import DATA_CENTRE, Outcome, Request
 from tests.e2e.paths.site import Site
@@ -18,13 +18,13 @@ MOST_UNDECIDED = 0.01  # of all cases
 REQUEST_ONLY = ("reply lost", "reply from another address")
 
 
-def disagreements(site: Site, cases: Sequence[Case], outcomes: Sequence[Outcome]) -> list[tuple[Case, str]]:
+def disagreements(site: Site, results: Sequence[tuple[Case, Outcome]]) -> list[tuple[Case, str]]:
     """The cases whose verdict differs from their real outcome. Those that the trace leaves undecided count only if they are many."""
-    questions = [question(case.request) for case in cases]
+    questions = [question(case.request) for case, _ in results]
     lines = run(ko_argv(site.cluster.plan, "trace", "--stdin"), stdin="\n".join(dict.fromkeys(questions)), timeout=300).splitlines()
     answers = {answer["question"]: answer for answer in map(json.loads, lines)}
     wrong, undecided = [], []
-    for case, asked, outcome in zip(cases, questions, outcomes, strict=True):
+    for (case, outcome), asked in zip(results, questions, strict=True):
         answer = answers[asked]
         if "error" in answer:
             wrong.append((case, f"trace refuses the question ({asked}: {answer['error']})"))
@@ -33,7 +33,7 @@ def disagreements(site: Site, cases: Sequence[Case], outcomes: Sequence[Outcome]
         elif not any(agrees(said, case, outcome) for said in (answer, *answer["alternatives"])):
             said = f"{answer['reaches']} sees {answer['seenSource']}. {answer['reason']}"
             wrong.append((case, f"trace says {answer['verdict']} ({asked}: {said}; really {outcome})"))
-    return wrong + (undecided if len(undecided) > MOST_UNDECIDED * len(cases) else [])
+    return wrong + (undecided if len(undecided) > MOST_UNDECIDED * len(results) else [])
 
 
 def question(request: Request) -> str:

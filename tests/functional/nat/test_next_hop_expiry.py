@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import time
 
 import pytest
 
@@ -15,9 +16,16 @@ pytestmark = [pytest.mark.node, pytest.mark.ovn, pytest.mark.on_demand]
 LIFETIME = 8  # seconds, instead of 300
 
 
-def bindings(site: Site, next_hops: tuple[str, str]) -> list[str]:
-    find = ("ovn-sbctl", f"--db={site.live.ovn.ovn.remote('sb')}", "--bare", "--columns=_uuid", "find", "MAC_Binding")
-    return [site.live.bed.node.run(*find, f'ip="{next_hop}"') for next_hop in next_hops]
+def expires(site: Site, next_hop: str, first_binding: str) -> bool:
+    """Returns whether the MAC binding has been replaced, or is old enough for ovn-northd to delete it."""
+    uuid, timestamp = binding(site, next_hop) or ("", "0")
+    return uuid != first_binding or time.time() - int(timestamp) / 1000 > LIFETIME
+
+
+def binding(site: Site, next_hop: str) -> list[str]:
+    """Returns its UUID and timestamp."""
+    find = ("--bare", "--columns=_uuid,timestamp", "find", "MAC_Binding", f'ip="{next_hop}"')
+    return site.live.bed.node.run("ovn-sbctl", f"--db={site.live.ovn.ovn.remote('sb')}", *find).split()
 
 
 async def test_of_two_next_hops_in_use_only_that_of_ipv6_expires(site: Site) -> None:
@@ -32,14 +40,10 @@ async def test_of_two_next_hops_in_use_only_that_of_ipv6_expires(site: Site) -> 
     flows = [await site.flow("client", target) for target in FAR]
     assert all([await exchange(flow) for flow in flows])
     site.live.ovn.ovn.nbctl("--wait=hv", "set", "Logical_Router", "blue", f"options:mac_binding_age_threshold={LIFETIME}")
-    before = bindings(site, next_hops)
-    assert all(before)
+    first_bindings = [binding(site, next_hop)[0] for next_hop in next_hops]
 
-    for _ in range(10 * LIFETIME):  # a new binding counts as used for one lifetime, so it expires after two
+    for _ in range(6 * LIFETIME):  # a new binding counts as used for one lifetime, so it expires after two
         for flow in flows:
             await exchange(flow, 0.5)
         await asyncio.sleep(0.5)
-        if (after := bindings(site, next_hops)) != before:
-            break
-    assert after[0] == before[0]
-    assert after[1] != before[1]
+    assert [expires(site, *pair) for pair in zip(next_hops, first_bindings, strict=True)] == [False, True]

@@ -1,0 +1,44 @@
+"""Sends the request of each case several times in a row. One wrong outcome is a fault, and nothing is tried again."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+
+from tests.e2e.cluster import IN_A_ROW
+from tests.e2e.paths.case import Case
+from tests.e2e.paths.probes import HAS_TO_FAIL, HAS_TO_PASS, MAY_BE_LOST, Outcome, Patience
+from tests.e2e.paths.site import Site
+
+# Large datagrams that may be lost first: for the path MTU of the request, for that of the reply, and by the limitation first-fragments.
+DISCOVERIES = 3
+
+
+def judge(site: Site, cases: Sequence[Case]) -> tuple[dict[int, str], list[Outcome]]:
+    """Returns the first fault of each wrong case by its index, and the outcomes of the last round."""
+    faults = _discover_mtus(site, cases)
+    outcomes: list[Outcome] = []
+    for number in range(1, IN_A_ROW + 1):
+        outcomes = ask(site, cases)
+        for index, (case, outcome) in enumerate(zip(cases, outcomes, strict=True)):
+            if fault := case.fault(outcome):
+                faults.setdefault(index, f"{fault} (attempt {number})")
+    return faults, outcomes
+
+
+def ask(site: Site, cases: Sequence[Case], patience: Patience = HAS_TO_PASS) -> list[Outcome]:
+    """Sends each request once. *patience* is for those that are expected to pass."""
+    site.neighbours.keep()
+    return site.probes.ask([(case.request, patience if case.passes else HAS_TO_FAIL) for case in cases])
+
+
+def _discover_mtus(site: Site, cases: Sequence[Case]) -> dict[int, str]:
+    """Sends the large datagrams that may be lost. They may still not pass a policy, or have a wrong source."""
+    faults: dict[int, str] = {}
+    large = [index for index, case in enumerate(cases) if case.request.size]
+    for _ in range(DISCOVERIES):
+        outcomes = dict(zip(large, ask(site, [cases[index] for index in large], MAY_BE_LOST), strict=True))
+        for index, outcome in outcomes.items():
+            if violation := cases[index].violation(outcome):
+                faults.setdefault(index, violation)
+        large = [index for index in large if outcomes[index].failure]
+    return faults
