@@ -15,6 +15,7 @@ from ovnloom.sandbox.supply import Origin, Supply
 # About what each Go module puts out while it is built from nothing: lines of `go build -v`, for the bars.
 COMPILED = {"etcd": 460, "kubernetes": 2000, "agnhost": 330, "helm": 1000, "coredns": 900, "suite": 2000}
 ASSEMBLED = "programs together"
+TEST_PROGRAMS = {"chromium": "chromium", **web.PROGRAMS}  # with their Debian packages
 AT_ONCE = 8  # steps: most use one CPU at most, or wait for the network
 
 
@@ -50,9 +51,18 @@ def build_base(cache: Cache, board: Board, *, install: bool, origin: Origin = "p
 
 def build_for_tests(cache: Cache, board: Board, *, install: bool) -> None:
     """What tests need beside a cluster: routers of the outside, and a browser."""
-    host.require(board, install=install, more={"chromium": "chromium", **web.PROGRAMS})
+    host.require(board, install=install, more=TEST_PROGRAMS)
     with cache.lock("build"):
         run_steps(board, root_steps(cache, [roots.routers_root()]))
+
+
+def obtain_helm(cache: Cache, board: Board) -> Path:
+    """Returns the folder with Helm, without building anything else."""
+    [module] = [module for module in golang.modules() if module.name == "helm"]
+    helm = supply.choose(cache, module)
+    if not helm.path.exists():
+        run_steps(board, [supply_step(cache, helm)])
+    return helm.path
 
 
 def build_suite(cache: Cache, board: Board) -> None:

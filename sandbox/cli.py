@@ -2,17 +2,19 @@
 
 from __future__ import annotations
 
+import json
 import os
 import sys
 import time
 from collections.abc import Callable
+from functools import partial
 from pathlib import Path
 from typing import Annotated, Literal, NoReturn
 
 import typer
 
 from ovnloom.cni.build import TARGETS
-from ovnloom.sandbox import bed, build, checks, cluster, datacentre, release, scale_page, teardown, web
+from ovnloom.sandbox import bed, build, checks, cluster, datacentre, parts, release, results, scale_page, teardown, web
 from ovnloom.sandbox import bench as bench_run
 from ovnloom.sandbox import conformance as conformance_suite
 from ovnloom.sandbox import dev as dev_loop
@@ -25,6 +27,7 @@ from ovnloom.sandbox.container import Machine
 from ovnloom.sandbox.download import NotPublished
 from ovnloom.sandbox.host import NotReady, require
 from ovnloom.sandbox.paths import default_cache
+from ovnloom.sandbox.phases import Run
 from ovnloom.sandbox.plan import GATEWAY, OUTSIDE, VLANS, BadPlan, Kernel, Options, Plan, Proxy, Stack, load_plan, make_plan
 from ovnloom.sandbox.progress import Board
 from ovnloom.sandbox.ready import TooLate
@@ -40,6 +43,8 @@ app = typer.Typer(
 PASS_ON = {"allow_extra_args": True, "ignore_unknown_options": True, "help_option_names": list[str]()}
 WITH_ARGUMENTS = {"allow_extra_args": True, "ignore_unknown_options": True}
 PLACES = ("lan", "out", *VLANS, "router", "switch")  # where `exec` runs programs, beside the nodes
+EXPECTED = (BadPlan, NotReady, NotPublished, CommandFailed, TooLate)  # errors that are a message, not a traceback
+FULL_TIER_NAME = "full"  # of the cluster that each part creates and removes
 DEFAULT_NAME = os.environ.get("OVNLOOM_BED") or "loom"
 
 Name = Annotated[str, typer.Option("--name", help="Name of the cluster. Several can run side by side.")]
@@ -255,14 +260,73 @@ def install(
 @app.command(context_settings=WITH_ARGUMENTS)
 def test(
     context: typer.Context,
-    kind: Annotated[str, typer.Argument(help="fast, ovn, node, kernel, e2e or all. Further arguments go to pytest.")] = "all",
+    kind: Annotated[str, typer.Argument(help="fast, ovn, node, kernel, e2e, all or full.")] = "all",
     kernel: KernelOption = "debian13",
 ) -> None:
-    """Linters and tests; closes with pytest's line. Builds and boots what the kind needs."""
-    if kind not in checks.MARKS:
-        raise BadPlan(f"no kind of test {kind!r}: {', '.join(checks.MARKS)}")
+    """Linters and tests; builds and boots what the kind needs. Further arguments go to pytest.
+
+    `test full [PART …]` runs parts of the full tier: by default those that have not passed on this commit.
+    """
     words = [word for word in context.args if word != "--no-install"]
-    raise typer.Exit(checks.run(plan_of(DEFAULT_NAME), Board(), kind, words, install=len(words) == len(context.args), kernel=kernel))
+    install = len(words) == len(context.args)
+    whole = kind == "all" and not words
+    if kind == "full" or (whole and os.environ.get("OVNLOOM_TESTS") == "full"):
+        raise typer.Exit(0 if run_parts(words, install=install) else 1)
+    if whole:
+        passed = run_recorded("default", plan_of(DEFAULT_NAME), partial(checks.run_default_tier, install=install))
+        raise typer.Exit(0 if passed else 1)
+    if kind not in checks.MARKS:
+        raise BadPlan(f"no kind of test {kind!r}: {', '.join(checks.MARKS)}, full")
+    raise typer.Exit(checks.run_kind(plan_of(DEFAULT_NAME), Board(), kind, words, install=install, kernel=kernel))
+
+
+def run_parts(names: list[str], *, install: bool) -> bool:
+    """Runs parts of the full tier, and returns whether all passed. One that cannot run does not stop the others."""
+    if unknown := [name for name in names if name not in parts.BY_NAME]:
+        raise BadPlan(f"no part {unknown[0]!r}: {', '.join(parts.BY_NAME)}")
+    plan, failed = plan_of(FULL_TIER_NAME), []
+    for name in names or results.missing(plan.cache, list(parts.BY_NAME), results.clean_commit()):
+        try:
+            passed = run_recorded(name, plan, partial(parts.run_part, part=parts.BY_NAME[name], install=install))
+        except EXPECTED as error:
+            print(f"loom: {error}", file=sys.stderr)
+            passed = False
+        if not passed:
+            failed.append(name)
+    if failed:
+        print(f"failed: {', '.join(failed)}", file=sys.stderr)
+    return not failed
+
+
+def run_recorded(part: str, plan: Plan, work: Callable[[Run], None]) -> bool:
+    """Runs *work*, prints its phases, and records the result for the commit. Returns whether it passed."""
+    run, commit = Run(plan, Board()), results.clean_commit()
+    try:
+        work(run)
+    finally:
+        if run.phases:
+            run.summarize()
+    if commit and commit == results.clean_commit():
+        results.record(plan.cache, part, commit, run)
+    else:
+        run.board.say("the result is not recorded, because the checkout differs from its commit")
+    return run.passed
+
+
+@app.command(name="parts")
+def parts_command(names: Annotated[bool, typer.Option("--names", help="Only print the names of all parts, as JSON.")] = False) -> None:
+    """Shows the parts of the full tier with their results on this commit. Fails unless all have passed, as a release requires."""
+    every, cache, commit = list(parts.BY_NAME), default_cache(), results.clean_commit()
+    if names:
+        print(json.dumps(every))
+        return
+    Board().console.print(results.table(cache, every, commit))
+    if not commit:
+        raise BadPlan("results belong to a commit, and the checkout has uncommitted changes")
+    if missing := results.missing(cache, every, commit):
+        print(f"missing on {commit[:8]}: ./loom test full {' '.join(missing)}")
+        raise typer.Exit(1)
+    print(f"all parts have passed on {commit[:8]}")
 
 
 @app.command()
@@ -372,6 +436,6 @@ def main() -> None:
     """Runs the verb; what can go wrong for the user is one message, not a traceback."""
     try:
         app(prog_name="loom")
-    except (BadPlan, NotReady, NotPublished, CommandFailed, TooLate) as error:
+    except EXPECTED as error:
         print(f"loom: {error}", file=sys.stderr)
         sys.exit(1)

@@ -81,8 +81,8 @@ def table(specs: Iterable[Spec]) -> Table:
     return view
 
 
-def run(plan: Plan, board: Board, choice: Choice, procs: int, attempts: int = 1) -> bool:
-    """Runs the specs of *choice*, *procs* at once, those that fail up to *attempts* times; prints the table; returns whether all passed.
+def run(plan: Plan, board: Board, choice: Choice, procs: int) -> bool:
+    """Runs the specs of *choice*, *procs* at once; prints the table; returns whether all passed.
 
     Results stay in the cluster's folder.
     Raises ``CommandFailed`` when the suite did not get as far as a report.
@@ -98,7 +98,6 @@ def run(plan: Plan, board: Board, choice: Choice, procs: int, attempts: int = 1)
         "-silence-skips",
         "-no-color",
         "-timeout=60m",
-        f"-flake-attempts={attempts}",
         f"-output-dir={folder}",
         "-json-report=report.json",
     ]

@@ -11,7 +11,7 @@ import signal
 import subprocess
 import sys
 import tomllib
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack, contextmanager, suppress
 from pathlib import Path
@@ -31,7 +31,6 @@ TESTS = ("tests/kernel", "tests/agent/test_own_address.py")
 MORE_TESTS = ("tests/agent/test_interfaces.py", "tests/functional/nat/test_ways.py", "tests/functional/flows/test_sampling.py")
 # The tests of a guest run one after the other, so a second guest runs these, which take about half of the time.
 SECOND_HALF = tuple(f"tests/kernel/test_{name}.py" for name in ("restart", "wireguard"))
-FAILED = 1  # pytest's exit code when tests failed
 TEST_TOOLS = ("hypothesis", "pytest", "pytest-asyncio", "pytest-xdist", "rich")  # of the extra `dev`
 PASSED_ON = ("OVNLOOM_TESTS", "CI_NO_SKIP")
 NICS = {"52:54:00:00:00:05": "hubport,hubid=0", "52:54:00:00:00:06": "hubport,hubid=0"}
@@ -114,10 +113,19 @@ def booting(plan: Plan, kernel: Kernel, name: str) -> Iterator[Guest]:
             plan.folder.rmdir()
 
 
-def run_tests(plan: Plan, board: Board, arguments: Sequence[str], *, kernel: Kernel, install: bool, whole: bool = False) -> int:
+def run_tests(
+    plan: Plan,
+    board: Board,
+    arguments: Sequence[str],
+    *,
+    kernel: Kernel,
+    install: bool,
+    whole: bool = False,
+    variables: Mapping[str, str] | None = None,
+) -> int:
     """Runs pytest with *arguments* in a new guest, and returns its exit code. ``TESTS`` run unless the arguments name others.
 
-    *whole*: the arguments choose no tests. Two guests then share them, and tests that fail get a second attempt.
+    *whole*: the arguments choose no tests. Two guests then share them. *variables* are added to the environment.
     """
     cache = plan.cache
     prepare(cache, board, kernel, install=install)
@@ -130,6 +138,7 @@ def run_tests(plan: Plan, board: Board, arguments: Sequence[str], *, kernel: Ker
         "PYTHONPATH": str(checkout),
         "PATH": f"{venv}/bin:/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin",
         "LANG": "C.UTF-8",
+        **(variables or {}),
     }
     python = ["env", "-i", "-C", str(checkout), *(f"{name}={value}" for name, value in told.items()), str(venv / "bin/python")]
     paths = TESTS + (MORE_TESTS if told.get("OVNLOOM_TESTS") == "full" else ())
@@ -150,10 +159,6 @@ def run_tests(plan: Plan, board: Board, arguments: Sequence[str], *, kernel: Ker
         for code, output in others:
             print(output, end="")
             codes.append(code)
-        for number, guest in enumerate(guests):
-            if whole and codes[number] == FAILED:
-                board.say("once more, the tests that failed in a guest")
-                codes[number] = run_shown(guest, *commands[number], "--last-failed")
         return next(filter(None, codes), 0)
 
 

@@ -32,7 +32,8 @@ IMPOSSIBLE = {
 }
 NETWORK = Choice(r"\[sig-network\]", "|".join(IMPOSSIBLE))
 POLICIES = NETWORK._replace(focus=r"\[sig-network\] Netpol")
-# What CI has time for: one representative test per area.
+WITHOUT_POLICIES = NETWORK._replace(skip=f"{NETWORK.skip}|{POLICIES.focus}")
+# One representative test per area.
 CI = (
     "externalTrafficPolicy=Local for type=NodePort",
     "HealthCheckNodePort correctly when ExternalTrafficPolicy changes",

@@ -10,18 +10,19 @@ from pathlib import Path
 import pytest
 import structlog
 import yaml
-from hypothesis import HealthCheck, settings
 from hypothesis.configuration import set_hypothesis_home_dir
 
 from ovnloom.sdk.internal.ovn import reserved
+from tests import generated
 from tests.thorough import FULL
 
 if "OVNLOOM_CACHE" in os.environ:  # what Hypothesis finds out about Unicode and the product's constants takes each process seconds
     set_hypothesis_home_dir(Path(os.environ["OVNLOOM_CACHE"]).expanduser() / "hypothesis")
-settings.register_profile("patient", settings.default, deadline=None, suppress_health_check=[HealthCheck.too_slow])
-settings.load_profile("patient")
-# Folders whose tests run one after the other: they boot clusters, or share an API server, whose start takes more than most of them.
-TOGETHER = {"tests/sandbox", "tests/chaos", *(f"tests/functional/{name}" for name in ("controller", "kube", "plan"))}
+generated.load_profile()
+PLAIN = structlog.dev.ConsoleRenderer(colors=False, exception_formatter=structlog.dev.plain_traceback)  # rich is slow with exceptions
+structlog.configure(processors=[*structlog.get_config()["processors"][:-1], PLAIN])
+# Folders whose tests run one after the other: they share an API server, whose start takes more than most of them.
+TOGETHER = {"tests/chaos", *(f"tests/functional/{name}" for name in ("controller", "kube", "plan"))}
 # Files that run after another one in its process, because they share its API server.
 FOLLOWING = {f"tests/packaging/test_{name}.py": "tests/packaging/test_certificates.py" for name in ("cleanup", "leader")}
 # Or because they take the same network card of the nodes.
@@ -30,12 +31,12 @@ FOLLOWING |= {
 }
 # Begun first where there are several processes: none is left with one of these at the end.
 LONGEST = (
-    "tests/functional/page/test_large.py",
-    *("tests/sandbox", "tests/chaos", "tests/cli/test_plugins.py", "tests/functional/kube", "tests/functional/explain/test_faults.py"),
-    *("tests/packaging/test_install.py", "tests/packaging/test_start_db.py", "tests/functional/plan", "tests/plugins/acl/test_vectors.py"),
-    *("tests/packaging/test_certificates.py", "tests/cni/test_agreement.py", "tests/functional/speaker/test_speaker.py"),
-    *(f"tests/packaging/test_{name}.py" for name in ("kubectl_ko", "chart_manual", "start_ovs")),
-    *(f"tests/e2e/test_{name}.py" for name in ("flows_and_page", "trace", "connectivity", "kubectl_ko", "bad_input", "cni", "pods")),
+    *("tests/functional/page/test_large.py", "tests/chaos", "tests/functional/kube", "tests/functional/speaker/test_speaker.py"),
+    *("tests/functional/nat/test_ways.py", "tests/functional/controller", "tests/functional/plan", "tests/packaging/test_install.py"),
+    *("tests/agent/test_on_a_node.py", "tests/agent/test_uplinks.py", "tests/functional/explain/test_faults.py"),
+    *(f"tests/packaging/test_{name}.py" for name in ("handover", "start_ovs", "start_db", "certificates", "chart_values", "chart")),
+    *("tests/conventions/test_plugins.py", "tests/plugins/test_linear_cost.py", "tests/plugins/test_limits.py"),
+    *(f"tests/e2e/test_{name}.py" for name in ("flows_and_page", "trace", "connectivity", "kubectl_ko", "pods", "pools")),
 )
 IN_GUEST = os.environ.get("OVNLOOM_TEST_DATAPATH") == "system"  # of ./loom test kernel
 GARBAGE_AFTER = 50_000  # new objects. With Python's own 700 it searches for garbage a tenth of the time

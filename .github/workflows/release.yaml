@@ -5,27 +5,72 @@ on:
     branches: [main]
     tags: ["v*"]
   pull_request:
+  workflow_dispatch:  # the full tier, without a release
 
 permissions:
   contents: read
 
 jobs:
   test:
+    if: github.ref_type != 'tag' && github.event_name != 'workflow_dispatch'
     runs-on: ubuntu-24.04
-    timeout-minutes: 360
+    timeout-minutes: 90
     container: {image: "debian:12", options: --privileged --init, volumes: ["/mnt/cache:/cache"]}
     env:
       OVNLOOM_CACHE: /cache  # the sandbox mounts overlays, which cannot stand on the container's own
-      OVNLOOM_TESTS: ${{ github.ref_type == 'tag' && 'full' || '' }}
     steps:
       - run: apt-get update && apt-get install -y git ca-certificates && git config --system safe.directory "$GITHUB_WORKSPACE"
       - uses: actions/checkout@v5
         with: {persist-credentials: false}
       - run: .ci/run
 
+  parts:
+    if: github.ref_type == 'tag' || github.event_name == 'workflow_dispatch'
+    runs-on: ubuntu-24.04
+    outputs: {names: "${{ steps.list.outputs.names }}"}
+    steps:
+      - uses: actions/checkout@v5
+        with: {persist-credentials: false}
+      - id: list
+        run: |
+          names=$(./loom parts --names)
+          echo "names=$names" >>"$GITHUB_OUTPUT"
+
+  full:
+    needs: parts
+    strategy:
+      fail-fast: false
+      matrix: {part: "${{ fromJSON(needs.parts.outputs.names) }}"}
+    runs-on: ubuntu-24.04
+    timeout-minutes: 90
+    container: {image: "debian:12", options: --privileged --init, volumes: ["/mnt/cache:/cache"]}
+    defaults: {run: {shell: bash}}
+    env:
+      OVNLOOM_CACHE: /cache
+      PART: ${{ matrix.part }}
+    steps:
+      - run: apt-get update && apt-get install -y git ca-certificates curl && git config --system safe.directory "$GITHUB_WORKSPACE"
+      - uses: actions/checkout@v5
+        with: {persist-credentials: false, fetch-depth: 0}  # upgrade tests build earlier commits
+      - name: Fetch Kube-OVN and Multus
+        if: startsWith(matrix.part, 'takeover')
+        env: {BUNDLE: "${{ vars.KUBE_OVN_BUNDLE }}"}
+        run: |
+          mkdir /cache/kube-ovn
+          curl -fsSL "${BUNDLE:?set the repository variable KUBE_OVN_BUNDLE (CONTRIBUTING.md)}" | tar -x -C /cache/kube-ovn
+          {
+            echo OVNLOOM_KUBE_OVN_CHART=/cache/kube-ovn/chart
+            echo "OVNLOOM_KUBE_OVN_IMAGES=$(find /cache/kube-ovn/images -type f | paste -sd:)"
+            echo OVNLOOM_MULTUS=/cache/kube-ovn/multus
+          } >>"$GITHUB_ENV"
+      - run: ./loom test full "$PART"
+      - uses: actions/upload-artifact@v4
+        if: always()
+        with: {name: "result-${{ matrix.part }}", path: /cache/results, overwrite: true}
+
   release:
     if: github.ref_type == 'tag'
-    needs: test
+    needs: full
     runs-on: ubuntu-24.04
     container: {image: "debian:12", options: --privileged --init, volumes: ["/mnt/cache:/cache"]}
     permissions: {contents: write, packages: write}
@@ -39,6 +84,10 @@ jobs:
           git config --system safe.directory "$GITHUB_WORKSPACE"
       - uses: actions/checkout@v5
         with: {persist-credentials: false}
+      - uses: actions/download-artifact@v4
+        with: {pattern: "result-*", path: /cache/results, merge-multiple: true}
+      - name: Check that all parts have passed on this commit
+        run: ./loom parts
       - name: Check that the tag is the version
         run: grep -Fx "version = \"${GITHUB_REF_NAME#v}\"" pyproject.toml
       - run: ./loom release --registry "ghcr.io/${GITHUB_REPOSITORY_OWNER,,}"

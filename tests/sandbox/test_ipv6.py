@@ -38,7 +38,7 @@ def test_services_names_and_the_way_out(cluster: Cluster) -> None:
         address = cluster.get("service", "a", "default")["spec"]["clusterIP"]
         for service in (address, "a", "a.default.svc.cluster.local"):
             assert cluster.inside(a1, *curl(service, 80, "hostname")) in ("a1", "a2")
-        cluster.forwarded("default")
+        cluster.settle("default")
         assert cluster.outside(*curl(cluster.node_address("node1", "6"), 30080, "hostname")) in ("a1", "a2")
         argv = cluster.outside_argv(sys.executable, str(OUTSIDE_SERVER), str(WEB))
         with subprocess.Popen(argv, stdout=subprocess.PIPE, text=True) as server:
