@@ -56,15 +56,6 @@ def build_for_tests(cache: Cache, board: Board, *, install: bool) -> None:
         run_steps(board, root_steps(cache, [roots.routers_root()]))
 
 
-def obtain_helm(cache: Cache, board: Board) -> Path:
-    """Returns the folder with Helm, without building anything else."""
-    [module] = [module for module in golang.modules() if module.name == "helm"]
-    helm = supply.choose(cache, module)
-    if not helm.path.exists():
-        run_steps(board, [supply_step(cache, helm)])
-    return helm.path
-
-
 def build_suite(cache: Cache, board: Board) -> None:
     """Kubernetes' end-to-end suite and its images."""
     module = golang.suite()

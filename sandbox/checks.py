@@ -6,7 +6,6 @@ import os
 import subprocess
 import sys
 from concurrent.futures import ThreadPoolExecutor
-from dataclasses import replace
 from functools import partial
 from pathlib import Path
 from typing import Literal
@@ -18,18 +17,19 @@ from ovnloom.sandbox.plan import Kernel, Plan, load_plan
 from ovnloom.sandbox.progress import Board
 
 Kind = Literal["fast", "ovn", "node", "e2e", "kernel", "all"]
-# pytest's -m for each kind. `kube` tests are real API servers: they need programs as the `ovn` ones do.
+# pytest's -m for each kind. `kube` and `tools` tests need programs as the `ovn` ones do.
 MARKS: dict[Kind, str] = {
-    "fast": "not ovn and not kube and not node and not e2e",
-    "ovn": "(ovn or kube) and not node and not e2e",
+    "fast": "not tools and not ovn and not kube and not node and not e2e",
+    "ovn": "(tools or ovn or kube) and not node and not e2e",
     "node": "node and not e2e",
     "e2e": "e2e",
     "kernel": "",  # in a guest
     "all": "",
 }
-WITH_SERVERS = "(ovn or kube or node) and not e2e"
+WITH_PROGRAMS = "(tools or ovn or kube or node) and not e2e"
 ON_A_CLUSTER = "tests/e2e"
 OFF_THE_CLUSTER = f"--ignore={ON_A_CLUSTER}"
+UNIT_TESTS = (OFF_THE_CLUSTER, "--ignore=tests/packaging", "--ignore=tests/cni")  # to collect less; the marks choose
 CPUS = os.cpu_count() or 1
 LINTERS = (
     ("ruff check", ["ruff", "check", "."]),
@@ -74,13 +74,6 @@ def start_cluster(plan: Plan, board: Board, *, install: bool) -> None:
     bed.up(plan, board, install_packages=install, bare=False)
 
 
-def run_unit_tests(run: Run) -> None:
-    """Runs them before anything is built. Those of the chart need Helm, which is a small download."""
-    helm = build.obtain_helm(run.plan.cache, run.board)
-    with_helm = replace(run, variables={**run.variables, "PATH": f"{os.environ['PATH']}:{helm}"})
-    with_helm.tests("unit tests", "-m", MARKS["fast"], OFF_THE_CLUSTER, processes=CPUS)
-
-
 def run_in_guests(run: Run, *arguments: str, install: bool, whole: bool = False) -> bool:
     words = [SLOWEST, *arguments]
     return kernel_tests.run_tests(run.plan, run.board, words, kernel="debian13", install=install, whole=whole, variables=run.variables) == 0
@@ -88,7 +81,7 @@ def run_in_guests(run: Run, *arguments: str, install: bool, whole: bool = False)
 
 def run_cluster_tests(run: Run, *arguments: str) -> None:
     """tests/e2e/conftest.py says which tests can share the cluster."""
-    run.tests("cluster: side by side", "-m", "not alone and not changes_nodes", *arguments, processes=CPUS + 1)
+    run.tests("cluster: side by side", "-m", "not alone and not changes_nodes", *arguments, processes=2 * CPUS)
     run.tests("cluster: changing the nodes", "-m", "changes_nodes", *arguments, processes=2)
     run.tests("cluster: one at a time", "-m", "alone", "--others-ran", *arguments)
 
@@ -97,9 +90,9 @@ def run_default_tier(run: Run, *, install: bool) -> None:
     """Runs all phases. A cluster needs processors even when nobody uses it, so it comes last."""
     plan, board = run.plan, run.board
     run.phase("linters", partial(lint, plan, board))
-    run_unit_tests(run)
+    run.tests("unit tests", "-m", MARKS["fast"], *UNIT_TESTS, processes=CPUS)
     run.phase("builds", partial(build_everything, plan, board, install=install))
-    run.tests("real servers", "-m", WITH_SERVERS, OFF_THE_CLUSTER, processes=2 * CPUS)  # they often wait for other programs
+    run.tests("real programs", "-m", WITH_PROGRAMS, OFF_THE_CLUSTER, processes=3 * CPUS)  # they often wait for other programs
     run.phase("kernel datapath", partial(run_in_guests, run, install=install, whole=True))
     run.phase("cluster: start", partial(start_cluster, plan, board, install=install))
     run_cluster_tests(run, ON_A_CLUSTER)
@@ -111,7 +104,7 @@ def run_kind(plan: Plan, board: Board, kind: Kind, arguments: list[str], *, inst
         return kernel_tests.run_tests(plan, board, arguments or [SLOWEST], kernel=kernel, install=install, whole=not arguments)
     is_clean = lint(plan, board) if kind == "all" else True
     if kind == "fast":
-        arguments = arguments or [OFF_THE_CLUSTER, f"--numprocesses={CPUS}", *GROUPED]
+        arguments = arguments or [*UNIT_TESTS, f"--numprocesses={CPUS}", *GROUPED]
     else:
         build.build_base(plan.cache, board, install=install)
         build.build_for_tests(plan.cache, board, install=install)

@@ -30,7 +30,7 @@ TESTS = ("tests/kernel", "tests/agent/test_own_address.py")
 # OVNLOOM_TESTS=full adds these.
 MORE_TESTS = ("tests/agent/test_interfaces.py", "tests/functional/nat/test_ways.py", "tests/functional/flows/test_sampling.py")
 # The tests of a guest run one after the other, so a second guest runs these, which take about half of the time.
-SECOND_HALF = tuple(f"tests/kernel/test_{name}.py" for name in ("restart", "wireguard"))
+SECOND_HALF = tuple(f"tests/kernel/test_{name}.py" for name in ("evpn", "restart", "wireguard"))
 TEST_TOOLS = ("hypothesis", "pytest", "pytest-asyncio", "pytest-xdist", "rich")  # of the extra `dev`
 PASSED_ON = ("OVNLOOM_TESTS", "CI_NO_SKIP")
 NICS = {"52:54:00:00:00:05": "hubport,hubid=0", "52:54:00:00:00:06": "hubport,hubid=0"}

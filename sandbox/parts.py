@@ -100,7 +100,7 @@ BY_NAME = {part.name: part for part in PARTS}
 def run_part(run: Run, part: Part, *, install: bool) -> None:
     """Runs *part* on the cluster name of *run*, which is removed before and afterwards. Raises ``NotReady`` without what it needs."""
     if unset := [name for name in part.needs if not os.environ.get(name)]:
-        raise NotReady(f"the part {part.name} needs {', '.join(unset)} in the environment (CONTRIBUTING.md)")
+        raise NotReady(f"the part {part.name} needs {', '.join(unset)} in the environment (docs/testing.md)")
     plan = make_plan(run.plan.cache, run.plan.name, part.cluster or Options())
     teardown.down(plan)
     try:

@@ -38,6 +38,7 @@ LONGEST = (
     *("tests/conventions/test_plugins.py", "tests/plugins/test_linear_cost.py", "tests/plugins/test_limits.py"),
     *(f"tests/e2e/test_{name}.py" for name in ("flows_and_page", "trace", "connectivity", "kubectl_ko", "pods", "pools")),
 )
+WITH_TOOLS = {Path(__file__).parent / name for name in ("packaging", "cni")}
 IN_GUEST = os.environ.get("OVNLOOM_TEST_DATAPATH") == "system"  # of ./loom test kernel
 GARBAGE_AFTER = 50_000  # new objects. With Python's own 700 it searches for garbage a tenth of the time
 yaml.SafeLoader = yaml.CSafeLoader  # type: ignore[misc,assignment]  # `yaml.safe_load` reads the same, ten times as fast
@@ -72,6 +73,8 @@ def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item
             file = item.path.relative_to(item.config.rootpath)
             folder = str(file.parent)
             groups[item.path] = folder if folder in TOGETHER else FOLLOWING.get(str(file), str(file))
+        if item.path.parent in WITH_TOOLS:
+            item.add_marker(pytest.mark.tools)
         item.add_marker(pytest.mark.xdist_group(groups[item.path]))
     if "PYTEST_XDIST_WORKER" in os.environ:
         places = {group: place for place, group in enumerate(LONGEST)}

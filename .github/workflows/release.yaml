@@ -57,7 +57,7 @@ jobs:
         env: {BUNDLE: "${{ vars.KUBE_OVN_BUNDLE }}"}
         run: |
           mkdir /cache/kube-ovn
-          curl -fsSL "${BUNDLE:?set the repository variable KUBE_OVN_BUNDLE (CONTRIBUTING.md)}" | tar -x -C /cache/kube-ovn
+          curl -fsSL "${BUNDLE:?set the repository variable KUBE_OVN_BUNDLE (docs/testing.md)}" | tar -x -C /cache/kube-ovn
           {
             echo OVNLOOM_KUBE_OVN_CHART=/cache/kube-ovn/chart
             echo "OVNLOOM_KUBE_OVN_IMAGES=$(find /cache/kube-ovn/images -type f | paste -sd:)"

@@ -32,7 +32,7 @@ from ovnloom.sdk.node import Address, ForEntry, InterfaceAddresses, NextHop, Nft
 from ovnloom.sdk.testing import node, pod
 from tests.agent.conftest import NODE_NOTES, PATIENCE
 from tests.agent.node import Node, pod_namespace, sh, wait
-from tests.agent.test_whole_agent import MERGE, api, notes  # noqa: F401 - a fixture
+from tests.agent.test_whole_agent import MERGE, api, notes, shared_api  # noqa: F401 - fixtures
 from tests.core.test_pod_config import cluster_of
 from tests.functional.apiserver import ApiServer, crds
 

@@ -16,7 +16,7 @@ from tests.chaos.process import Zygote
 from tests.chaos.rounds import PATIENCE, Rounds
 from tests.chaos.scenario import AGAIN, CHANGE, COME, GO, IPS, PODS, all_routed, pod
 from tests.chaos.side import Side
-from tests.thorough import FULL
+from tests.thorough import FULL, on_demand
 
 pytestmark = [pytest.mark.kube, pytest.mark.ovn]
 
@@ -179,6 +179,7 @@ def cluster_of(rounds: Rounds) -> Cluster:
     return rounds.cluster
 
 
+@on_demand
 def test_lists_from_the_past(rounds: Rounds, proxy: ApiProxy) -> None:
     """A server that lags behind answers a list with what was there before the pods came. No port goes for that."""
     old: dict[str, bytes] = {}

@@ -24,6 +24,7 @@ from ovnloom.core.testing import World, pod
 from ovnloom.core.view import View
 from tests.packaging.chart import render
 
+pytestmark = pytest.mark.filterwarnings("ignore::DeprecationWarning")  # these tests use older names
 HERE = Path(__file__).parent
 CONFIG = HERE / "ovnloom.yaml"
 NODE = {

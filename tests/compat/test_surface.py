@@ -16,6 +16,7 @@ from ovnloom.sdk.selectors import selector_set, wanted
 from tests.compat import snapshot
 from tests.compat.surface import as_of_today
 
+pytestmark = pytest.mark.filterwarnings("ignore::DeprecationWarning")  # these tests use older names
 HERE = Path(__file__).parent
 RELEASES = sorted(file.parent for file in HERE.glob("*/sdk.golden"))
 

@@ -26,6 +26,7 @@ from ovnloom.core.kube.client import Client
 from ovnloom.core.process import admission, health, listen
 from ovnloom.core.process.admission import Listener
 from tests.functional.ports import free_port
+from tests.thorough import on_demand
 
 REVIEWS = {"tokenreviews": "/apis/authentication.k8s.io/v1/tokenreviews", "access": "/apis/authorization.k8s.io/v1/subjectaccessreviews"}
 
@@ -207,6 +208,7 @@ async def test_clients_that_leave_in_the_middle_of_a_request_disturb_nobody() ->
         assert await get(f"https://127.0.0.1:{port}/") == (200, "ok")
 
 
+@on_demand
 async def test_a_probe_that_only_connects_leaves_no_buffers_behind() -> None:
     """The kubelet's ``tcpSocket`` probes come every few seconds, and speak no TLS."""
 

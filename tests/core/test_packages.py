@@ -21,6 +21,7 @@ from ovnloom.core.plugin_host import packages
 from ovnloom.core.plugin_host.loading import load
 from ovnloom.core.plugin_host.plugins import CONTROLLER
 
+pytestmark = pytest.mark.filterwarnings("ignore::DeprecationWarning")  # these tests use older names
 EXAMPLE = Path(__file__).parents[1] / "compat" / "package"
 SEARCH_PATH = Path(__file__).parents[2] / "deploy" / "image" / "ovnloom-src.pth"
 ENABLED = Config(plugins=("vpc", "subnet", "node", "rate-limit"))

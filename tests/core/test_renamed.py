@@ -22,6 +22,7 @@ from ovnloom.core.reading.view import View
 from ovnloom.sdk.attachments import Attachment
 from ovnloom.sdk.node import Uplink
 
+pytestmark = pytest.mark.filterwarnings("ignore::DeprecationWarning")  # these tests use older names
 KEY = Key("pods", "default", "web")
 
 

@@ -255,6 +255,9 @@ class Cluster:
         """Fails the test if one ping is lost. Returns what ping printed."""
         return "".join(self._datagrams(client, ("ping", "-n", "-c", "1", "-W", "10", *options, address)))
 
+    def pings_all(self, client: Client, addresses: Sequence[str]) -> None:
+        self._datagrams(client, ("sh", "-c", 'for address; do ping -n -c 1 -W 10 "$address" || exit; done', "sh", *addresses))
+
     def dig(self, client: Pod, *question: str) -> list[str]:
         """Returns the records of a DNS answer. Fails the test if one query is lost."""
         answers = set(self._datagrams(client, ("dig", "+short", "+tries=1", "+time=10", *question)))

@@ -15,6 +15,7 @@ from ovnloom.sandbox.paths import default_cache
 from ovnloom.sandbox.plan import Plan, load_plan
 from tests.e2e.cluster import Cluster, namespace_spec
 from tests.e2e.multus import install_kind
+from tests.e2e.paths.site import wait_for_removal
 from tests.thorough import FULL
 
 HERE = Path(__file__).parent
@@ -52,7 +53,7 @@ def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
                 item.add_marker(pytest.mark.changes_nodes)
             elif item.path.name not in SIDE_BY_SIDE:
                 item.add_marker(pytest.mark.alone)
-    items.sort(key=lambda item: item.path == HERE / "test_rights.py")  # it looks back at all others
+    items.sort(key=lambda item: (item.path.parent == HERE / "paths", item.path == HERE / "test_rights.py"))  # the latter looks back
 
 
 @pytest.hookimpl(wrapper=True)
@@ -79,6 +80,7 @@ def cluster() -> Cluster:
         (pytest.fail if os.environ.get("CI_NO_SKIP") == "1" else pytest.skip)("no bed is up: ./loom up (its name in $OVNLOOM_BED)")
     found = Cluster(bed)
     found.steady()
+    wait_for_removal(found)
     install_kind(found)
     return found
 

@@ -11,6 +11,8 @@ from ovnloom.sdk.names import ALLOW_ANY_SENDER
 from tests.e2e.api import Json
 from tests.e2e.cluster import TOOLS, Cluster, Pod, curl, namespace_spec, pod_spec, subnet_spec
 
+pytestmark = pytest.mark.on_demand  # tests/e2e/paths has such gateways, and tests/functional/egressgateway their failover
+
 NAME, INSIDE, WIRE, PORT = "e2e-egress", "e2e-egress-pods", "e2e-egress-wire", 8427
 REPLICAS = (231, 232, 233)  # their numbers in the nodes' network; one is spare
 

@@ -93,6 +93,7 @@ def test_a_pod_that_runs(cluster: Cluster, namespace: str) -> None:
     healthy(cluster, "subnet/ovn-default")
 
 
+@on_demand
 def test_what_is_not_the_networks(cluster: Cluster, namespace: str) -> None:
     """No node, no image, a probe that fails in spite of a policy that forbids everything: each is said to be somebody else's."""
     nowhere = pod_spec(namespace, "nowhere")

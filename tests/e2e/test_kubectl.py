@@ -12,6 +12,8 @@ from ovnloom.sandbox.cluster import in_lan
 from ovnloom.sandbox.command import run
 from tests.e2e.cluster import AGNHOST, PORT, Cluster, Pod, pod_spec
 
+pytestmark = pytest.mark.on_demand  # they test the sandbox rather than the network
+
 
 @pytest.fixture
 def pod(cluster: Cluster, namespace: str) -> Pod:

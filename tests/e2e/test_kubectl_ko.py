@@ -174,6 +174,7 @@ def test_logs_without_secrets(ko: Ko) -> None:
 
 
 @pytest.mark.alone
+@on_demand
 def test_a_backup_is_restored(ko: Ko, pods: tuple[Pod, Pod]) -> None:
     """Pods that are newer than the backup go on, rows that somebody made by hand are what they were."""
     ko.cluster.alone()

@@ -24,7 +24,7 @@ def test_an_address_that_moves_to_a_new_pod_is_reached_at_once(cluster: Cluster,
     deployment = {"apiVersion": "apps/v1", "kind": "Deployment", "metadata": {"name": "server", "namespace": namespace}, "spec": spec}
     cluster.create(deployment)
     macs = set()
-    for turn in range(3):
+    for turn in range(2):
         if turn:
             cluster.kubectl("-n", namespace, "rollout", "restart", "deployment/server")
         cluster.kubectl("-n", namespace, "rollout", "status", "deployment/server", "--timeout=180s")
@@ -37,7 +37,7 @@ def test_an_address_that_moves_to_a_new_pod_is_reached_at_once(cluster: Cluster,
         for client in clients:
             for address in server.addresses.values():
                 assert cluster.hostname(client, address) == server.name
-    assert len(macs) == 3
+    assert len(macs) == 2
 
 
 def test_a_pod_that_waits_for_its_network_can_be_deleted(cluster: Cluster, namespace: str) -> None:

@@ -13,6 +13,7 @@ from ovnloom.sandbox.network import checksum_off, ip
 from ovnloom.sandbox.plan import number_of
 from tests.e2e.cluster import SYSTEM, TOOLS, Cluster, Pod, pod_spec, subnet_spec
 from tests.e2e.stream import Stream
+from tests.thorough import on_demand
 
 WIRE, BRIDGE, NIC = "store", "br-store", "eth3"
 NETWORKS = "ovn.kubernetes.io/node_networks"
@@ -64,6 +65,7 @@ def ways(cluster: Cluster, sender: Pod, receiver: Pod) -> set[str]:
     return set(re.findall(rf"(\S+) +Out IP .*Geneve.* {re.escape(inside)}", capture.end()))
 
 
+@on_demand
 def test_a_subnets_pods_are_reached_by_its_network(cluster: Cluster, namespace: str, storage: None) -> None:
     first, *_, last = cluster.plan.nodes
     name = f"{namespace}-net"

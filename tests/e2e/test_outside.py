@@ -15,6 +15,8 @@ from ovnloom.sandbox.command import run
 from tests.e2e.cluster import AGNHOST, PORT, Cluster, Json, curl, namespace_spec, pod_spec, subnet_spec
 from tests.e2e.power import set_cable
 
+pytestmark = pytest.mark.on_demand  # tests/e2e/paths has these rules, and tests/functional/vpc a failover
+
 NAMESPACE, HOST, GATEWAY = "e2e-outside", "172.28.10.253", "172.28.10.254"
 FOR_ONE, FOR_ALL, FOR_PORTS = (f"172.28.10.{number}" for number in range(150, 153))
 

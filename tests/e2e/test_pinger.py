@@ -12,6 +12,7 @@ from prometheus_client.parser import text_string_to_metric_families
 from ovnloom.sandbox.plan import bracketed
 from ovnloom.sandbox.ready import TooLate
 from tests.e2e.cluster import SYSTEM, Cluster, Pod, pod_of
+from tests.thorough import on_demand
 
 APP = "app=kube-ovn-pinger"
 SOURCE = "src_node_name src_node_ip src_pod_ip"
@@ -108,6 +109,7 @@ def test_everybody_answers(cluster: Cluster, token: str) -> None:
     assert missing == {node: [] for node in cluster.plan.nodes}
 
 
+@on_demand  # tests/functional/pinger has the job too
 def test_a_job_names_who_does_not_answer(cluster: Cluster) -> None:
     pod = pingers(cluster)[0]
     job = "ovnloom pinger --mode job"

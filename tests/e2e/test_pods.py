@@ -7,8 +7,9 @@ from collections.abc import Callable
 
 from ovnloom.sdk.names import ALLOW_ANY_SENDER
 from tests.e2e.cluster import AGNHOST, PAUSE, Cluster, Json, namespace_spec, pod_of, pod_spec, subnet_spec
+from tests.thorough import FULL
 
-MANY = 24
+MANY = 24 if FULL else 12
 OwnSubnet = Callable[[], str]
 
 
@@ -26,8 +27,7 @@ def test_many_at_once(cluster: Cluster, namespace: str) -> None:
     assert len({pod.mac for pod in pods}) == MANY
     asker = cluster.run_pods(namespace, pod_spec(namespace, "asker", node=nodes[0], image=AGNHOST))[0]
     cluster.settle()
-    for address in addresses:
-        cluster.pings(asker, address)
+    cluster.pings_all(asker, addresses)
     assert len(ips_of(cluster, namespace)) == len(cluster.ports(namespace)) == MANY + 1
     cluster.delete("pod", "--all", namespace=namespace)
     cluster.eventually(lambda: not ips_of(cluster, namespace), "end of the IP objects")

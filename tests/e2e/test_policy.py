@@ -7,6 +7,7 @@ import subprocess
 
 from ovnloom.sandbox.cluster import ko_argv
 from tests.e2e.cluster import AGNHOST, Cluster, Json, pod_spec
+from tests.thorough import on_demand
 
 NOTE = "ovn.kubernetes.io/"
 
@@ -22,6 +23,7 @@ def policy(namespace: str, name: str, blocks: int) -> Json:
     }
 
 
+@on_demand
 def test_a_dear_policy_is_a_warning_and_explain_says_what_it_costs(cluster: Cluster, namespace: str) -> None:
     """The author hears of it from the API server, by the webhook of the chart; the policy is stored all the same."""
     cluster.run_pods(namespace, pod_spec(namespace, "web"))

@@ -11,6 +11,7 @@ import pytest
 
 from ovnloom.core.kube.names import ANNOTATION, IP_POOL, LOGICAL_SWITCH
 from tests.e2e.cluster import AGNHOST, PORT, TOOLS, Cluster, Json, Pod, pod_spec, subnet_spec
+from tests.thorough import on_demand
 
 # Takes or gives back the address argv[2] on eth0; who takes it says so to its neighbours (a gratuitous ARP request, RFC 5227).
 SPEAK = """
@@ -85,6 +86,7 @@ def test_pods_have_addresses_of_their_pool_and_one_waits_until_it_grows(cluster:
     cluster.eventually(lambda: in_set() == wanted, f"{wanted} in the address set")
 
 
+@on_demand
 def test_a_reserved_address_waits_for_its_pod(cluster: Cluster, namespace: str, home: Home) -> None:
     port = f"web.{namespace}"
     cluster.create(kept("IP", port, subnet=home.name, namespace=namespace, podName="web", v4IpAddress=home.address(9)))
@@ -133,6 +135,7 @@ def test_a_shared_address_moves_from_one_pod_to_another(cluster: Cluster, namesp
     assert answers(two)
 
 
+@on_demand
 def test_a_pool_is_given_as_many_addresses_as_it_asks_for(cluster: Cluster, namespace: str, home: Home) -> None:
     cluster.create(kept("IPPool", home.name, subnet=home.name, ipCount=2))
 

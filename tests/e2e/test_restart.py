@@ -25,6 +25,22 @@ PORT = 7000
 PROBE = Path(__file__).with_name("probe.py").read_text()
 REPLY = re.compile(r"^\[(\d+\.\d+)\] \d+ bytes from .* icmp_seq=(\d+) ", re.M)
 PING = "ping -D -n -i 0.01 -W 1 {} & p=$!; read end; kill -INT $p; wait $p"
+SPEAK_FIRST = """import socket, sys
+with socket.create_server(("::", int(sys.argv[1])), family=socket.AF_INET6, dualstack_ipv6=True) as server:
+    print("listening", flush=True)
+    link = server.accept()[0]
+    print("accepted", flush=True)
+    input()
+    link.settimeout(20)
+    link.send(b"?")
+    try:
+        print("answered" if link.recv(1) else "closed")
+    except ConnectionResetError:
+        print("reset")"""
+WAIT = """import select, socket, sys
+with socket.create_connection((sys.argv[1], int(sys.argv[2]))) as link:
+    if link in select.select([link, sys.stdin], [], [])[0]:
+        link.send(link.recv(1))"""
 
 
 @pytest.fixture(scope="module")
@@ -113,6 +129,24 @@ def test_traffic_survives_a_restart(
     record(f"restart of {part}", figures)
     assert figures["tcp4"]["sent"] == figures["tcp4"]["came"] > 0
     interfaces.talk()
+
+
+def test_the_userspace_datapath_forgets_a_connection_to_a_service(cluster: Cluster, pods: tuple[Pod, Pod]) -> None:
+    """Shows the limitation switch-restart-reset: the backend sends first after the client's switch was replaced."""
+    backend, client = pods
+    spec = {"selector": {"pod": backend.name}, "ports": [{"port": PORT + 1}]}
+    cluster.create({"apiVersion": "v1", "kind": "Service", "metadata": {"name": "backend", "namespace": NAMESPACE}, "spec": spec})
+    cluster.settle(NAMESPACE)
+    address = cluster.get("service", "backend", NAMESPACE)["spec"]["clusterIP"]
+    serving = Stream(cluster.exec_argv(cluster.get("pod", backend.name, NAMESPACE), ("python3", "-c", SPEAK_FIRST, str(PORT + 1))))
+    assert serving.next_line() == "listening\n"
+    asking = Stream(cluster.exec_argv(cluster.get("pod", client.name, NAMESPACE), ("python3", "-c", WAIT, address, str(PORT + 1))))
+    assert serving.next_line() == "accepted\n"
+    replace_pods(cluster, "ovs", client.node)
+    cluster.settle()
+    outcome = serving.end()
+    asking.end()
+    assert outcome == ("reset\n" if client.node in cluster.plan.containers else "answered\n")
 
 
 def test_pods_come_and_go_after_all_that(cluster: Cluster, pods: tuple[Pod, Pod]) -> None:

@@ -44,12 +44,12 @@ def block(address: str) -> str:
 
 def test_outsiders_reach_a_pod_by_its_node(cluster: Cluster, router: Bird, namespace: str, home: str, family: str) -> None:
     cluster.kubectl("annotate", "subnet", home, f"{BGP}=local")
-    for node in cluster.plan.nodes:
-        [web] = cluster.run_pods(namespace, pod_spec(namespace, f"web-{node}", node=node, image=AGNHOST))
+    pods = cluster.run_pods(namespace, *(pod_spec(namespace, f"web-{node}", node=node, image=AGNHOST) for node in cluster.plan.nodes))
+    cluster.settle()
+    for web in pods:
         address = web.addresses[family]
-        way = {cluster.node_address(node, family)}
+        way = {cluster.node_address(web.node, family)}
         cluster.eventually(lambda address=address, way=way: ways(router, block(address)) == way, f"route to {address}")  # type: ignore[misc]
-        cluster.settle()
         assert cluster.hostname("out", address) == web.name
 
 
@@ -101,6 +101,7 @@ def test_cluster_ips(cluster: Cluster, router: Bird, namespace: str, family: str
     assert cluster.hostname("out", address, 80) == "web"
 
 
+@on_demand  # tests/functional/speaker restarts it too
 def test_a_restart_withdraws_nothing(cluster: Cluster, router: Bird, namespace: str, home: str) -> None:
     cluster.kubectl("annotate", "subnet", home, f"{BGP}=local")
     pods = [pod_spec(namespace, f"web-{node}", node=node) for node in cluster.plan.nodes]

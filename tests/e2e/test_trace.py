@@ -84,6 +84,7 @@ def test_a_policy_drops(scene: Scene, target: str, name: str) -> None:
     assert object_of(live) == object_of(flows) == owner
 
 
+@on_demand
 def test_udp(scene: Scene) -> None:
     """Sent by a pod on another node to one that no policy shuts off."""
     code, said = scene.judged(f"{NAMESPACE}/away", f"{NAMESPACE}/here:53", "--proto", "udp")

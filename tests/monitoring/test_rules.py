@@ -11,10 +11,12 @@ import yaml
 
 from tests.conventions import repository
 from tests.monitoring.programs import program
+from tests.thorough import on_demand
 
 MONITORING = repository.ROOT / "deploy/chart/monitoring"
 
 
+@on_demand  # promtool takes minutes to build
 def test_alerts(tmp_path: Path) -> None:
     promtool = program("promtool")
     shutil.copy(MONITORING / "rules.yaml", tmp_path)

@@ -16,6 +16,7 @@ from ovnloom.sdk import pki
 from tests.packaging.box import PATH, Box, wait_for
 from tests.packaging.members import NEW_CERTIFICATES, Members, put_certificates
 from tests.packaging.test_start_ovs import NIC, NODE, RULES
+from tests.thorough import on_demand
 
 pytestmark = pytest.mark.ovn
 
@@ -225,6 +226,7 @@ def test_a_node_uses_whichever_relay_it_reaches(box: Box, tmp_path: Path) -> Non
     members.end(1)
 
 
+@on_demand
 def test_the_databases_take_new_certificates_without_a_restart(box: Box, tmp_path: Path) -> None:
     """As the kubelet does it when the Secret was made anew: a link changes, and with it all files at once."""
     members = Members(box, tmp_path / "log", (1, 2, 3), tls=True)

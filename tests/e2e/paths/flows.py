@@ -12,7 +12,7 @@ from ovnloom.sandbox.cluster import ko_argv
 from ovnloom.sandbox.command import run
 from tests.e2e.cluster import Json
 from tests.e2e.paths import verdicts
-from tests.e2e.paths.case import Case
+from tests.e2e.paths.case import Case, Peer
 from tests.e2e.paths.model import HAIRPIN
 from tests.e2e.paths.network import NAMESPACE
 from tests.e2e.paths.probes import Outcome
@@ -51,7 +51,8 @@ def shown(site: Site, began: float) -> dict[str, list[Json]]:
 
 def fault(case: Case, outcome: Outcome, by_pod: dict[str, list[Json]], to_pod: bool) -> str:
     request = case.request
-    pod, side = (case.receiver, "destination") if to_pod else (request.client.name, "source")
+    at_egress = case.peer == Peer.ITSELF and not case.sources  # the Pod's own rules drop it
+    pod, side = (case.receiver, "destination") if to_pod and not at_egress else (request.client.name, "source")
     flows = [flow for flow in by_pod[pod] if flow[side].get("name") == pod and flow["protocol"] == request.protocol]
     flows = [flow for flow in flows if (":" in flow["source"]["address"]) == (request.family == "6")]
     if side == "source":

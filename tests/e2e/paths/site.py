@@ -16,7 +16,20 @@ from ovnloom.sandbox.ready import TooLate
 from tests.e2e.cluster import Cluster, Json, pod_of
 from tests.e2e.interfaces import hot_plug
 from tests.e2e.paths.neighbours import Neighbours
-from tests.e2e.paths.network import CLOSED_PORT, DEFAULT_VPC, FAR_VLAN, NAMESPACE, NOTE, OVERLAY, PORT, Addresses, Network, Pod, Server
+from tests.e2e.paths.network import (
+    CLOSED_PORT,
+    DEFAULT_VPC,
+    FAR_VLAN,
+    NAMESPACE,
+    NOTE,
+    OVERLAY,
+    PORT,
+    PROVIDER_NETWORK,
+    Addresses,
+    Network,
+    Pod,
+    Server,
+)
 from tests.e2e.paths.probes import DATA_CENTRE, End, Probes
 from tests.e2e.paths.table import BY_NODE, Host, Place, Policy, WayIn, WayOut
 
@@ -240,6 +253,7 @@ class Site:
         self.probes.listen([self.host(vlan).space for vlan in (self.network.external.vlan, self.network.second_external.vlan, FAR_VLAN)])
 
     def _remove_objects(self, first: int) -> None:
+        """Deletes them without waiting: these tests run last, and the next ones begin with ``wait_for_removal``."""
         paths, self.cluster.api.created[first:] = self.cluster.api.created[first:], []
         self.update("vpc", DEFAULT_VPC, spec={"enableExternal": None, "extraExternalSubnets": None})
         for path in reversed(paths):
@@ -247,7 +261,12 @@ class Site:
                 self.cluster.api.request("DELETE", path, {"propagationPolicy": "Background"})
             except CommandFailed as failed:
                 assert failed.code == 404, failed
-        self.cluster.delete_paths(paths)
+
+
+def wait_for_removal(cluster: Cluster) -> None:
+    """Waits until the objects of a former site are gone. Its ProviderNetwork outlasts the others."""
+    for kind, name in (("namespace", NAMESPACE), ("provider-network", PROVIDER_NETWORK)):
+        cluster.delete(kind, name)
 
 
 def by_family_of(addresses: Iterable[str]) -> Addresses:

@@ -19,7 +19,7 @@ from tests.e2e.paths.case import Case, Limitation
 from tests.e2e.paths.model import all_cases
 from tests.e2e.paths.network import Network
 from tests.e2e.paths.report import report, values
-from tests.e2e.paths.site import Site
+from tests.e2e.paths.site import Site, wait_for_removal
 from tests.e2e.paths.table import covering, few
 from tests.thorough import FULL, on_demand
 
@@ -30,6 +30,7 @@ Batch = tuple[Site, changes.Pairs]
 @pytest.fixture(scope="module", params=["pairs", *(f"triples-{number}" for number in range(BATCHES) if FULL)])
 def batch(cluster: Cluster, request: pytest.FixtureRequest) -> Iterator[Batch]:
     cluster.alone()
+    wait_for_removal(cluster)
     pods = covering(2) if request.param == "pairs" else covering(3)[int(request.param[-1]) :: BATCHES]
     pods = few() if cluster.plan.machines and request.param == "pairs" and not FULL else pods
     network = Network([target for targets in pods for target in targets], cluster.families, cluster.plan.nodes)
@@ -39,19 +40,27 @@ def batch(cluster: Cluster, request: pytest.FixtureRequest) -> Iterator[Batch]:
 
 
 def cases_to_ask(site: Site) -> list[Case]:
-    """All on demand. Otherwise all that a policy forbids, and enough others that any three of their values meet which meet in some case.
-
-    Each known failure has a selection of its own, of pairs.
-    """
+    """All on demand. Otherwise all that a policy forbids, and enough others that all values meet that can, by ``meetings``."""
     cases = all_cases(site)
     met: dict[Limitation | None, set[tuple[str, ...]]] = defaultdict(set)
     chosen = []
     for case in Random(0).sample(cases, len(cases)):
-        meetings = set(combinations(values(case), 2 if case.limitation else 3))
-        if FULL or not case.sources or not meetings <= met[case.limitation]:
-            met[case.limitation] |= meetings
+        added = meetings(site, case) - met[case.limitation]
+        if FULL or added or not case.sources:
+            met[case.limitation] |= added
             chosen.append(case)
     return chosen
+
+
+def meetings(site: Site, case: Case) -> set[tuple[str, ...]]:
+    """Returns any three values of *case*. With policies, one of them is the policy. Of a known failure it returns pairs."""
+    policy = case.server.target.policy
+    others = [value for value in values(case) if value != policy]
+    if case.limitation:
+        return set(combinations(others, 2))
+    if site.with_policies:
+        return {(policy, *pair) for pair in combinations(others, 2)}
+    return set(combinations(others, 3))
 
 
 def check_paths(site: Site) -> None:

@@ -38,6 +38,8 @@ def installed(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[None]
         del sys.modules[name]
 
 
+@pytest.mark.kube
+@pytest.mark.ovn
 async def test_a_blocklist_blocks_until_its_end(cluster: Cluster, installed: None) -> None:
     cluster.api.install(yaml.safe_load((PACKAGE / "blocklist" / "crds" / "blocklists.yaml").read_text()))
 
