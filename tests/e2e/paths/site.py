@@ -111,13 +111,14 @@ class Site:
             self.wait_until_ready(network.base)
             at_once = 6 if cluster.plan.machines else len(network.pods)  # with more, no start finishes in time on an emulated core
             for first in range(0, len(network.pods), at_once):
-                cluster.create(*(pods := network.pods[first : first + at_once]))
+                pods = network.pods[first : first + at_once]
+                self.create_at_once(pods)
                 self.wait_until_ready(pods, seconds=400)
             self._finish_pods()
             self.probes = Probes(cluster)
             undo.callback(self.probes.close)
             self._serve()  # before health checks begin: a backend that has failed them needs a minute to come back
-            cluster.create(*network.rules)
+            self.create_at_once(network.rules)
             self.wait_until_ready(network.rules)
             self.read_fronts()
             self._read_annotated_addresses()
@@ -125,6 +126,11 @@ class Site:
                 undo.callback(cluster.on, node, "tee", PODS_CPU_WEIGHT, stdin=cluster.on(node, "cat", PODS_CPU_WEIGHT))
                 cluster.on(node, "tee", PODS_CPU_WEIGHT, stdin="10000")
             yield self
+
+    def create_at_once(self, objects: Sequence[Json]) -> None:
+        """Creates *objects* in any order. One after the other, each would cost every node a recomputation."""
+        with ThreadPoolExecutor(16) as pool:
+            list(pool.map(self.cluster.create, objects))
 
     def settle(self) -> None:
         self.neighbours.keep()

@@ -53,14 +53,13 @@ def cases_to_ask(site: Site) -> list[Case]:
 
 
 def meetings(site: Site, case: Case) -> set[tuple[str, ...]]:
-    """Returns any three values of *case*. With policies, one of them is the policy. Of a known failure it returns pairs."""
-    policy = case.server.target.policy
+    """Returns each pair of values of *case* with its way in or, when there are policies, with its policy. Of a known failure, the pairs."""
+    policy, way = case.server.target.policy, values(case)[0]
     others = [value for value in values(case) if value != policy]
+    pairs = set(combinations(others, 2))
     if case.limitation:
-        return set(combinations(others, 2))
-    if site.with_policies:
-        return {(policy, *pair) for pair in combinations(others, 2)}
-    return set(combinations(others, 3))
+        return pairs
+    return {(policy if site.with_policies else way, *pair) for pair in pairs}
 
 
 def check_paths(site: Site) -> None:

@@ -9,20 +9,22 @@ from tests.e2e.paths.case import Case
 from tests.e2e.paths.probes import HAS_TO_FAIL, HAS_TO_PASS, MAY_BE_LOST, Outcome, Patience
 from tests.e2e.paths.site import Site
 
-# Large datagrams that may be lost first: for the path MTU of the request, for that of the reply, and by the limitation first-fragments.
-DISCOVERIES = 3
+# Large datagrams that may be lost first: by the limitation first-fragments, and at each narrower link of the request and of the reply.
+DISCOVERIES = 5
+DISCOVERIES_IF_FAILING = 3
 
 
 def judge(site: Site, cases: Sequence[Case]) -> tuple[dict[int, str], list[Outcome]]:
     """Returns the first fault of each wrong case by its index, and the outcomes of the last round."""
     faults = _discover_mtus(site, cases)
-    outcomes: list[Outcome] = []
+    outcomes: dict[int, Outcome] = {}
     for number in range(1, IN_A_ROW + 1):
-        outcomes = ask(site, cases)
-        for index, (case, outcome) in enumerate(zip(cases, outcomes, strict=True)):
-            if fault := case.fault(outcome):
+        chosen = [index for index, case in enumerate(cases) if number == IN_A_ROW or not case.limitation]  # known failures: only last
+        outcomes = dict(zip(chosen, ask(site, [cases[index] for index in chosen]), strict=True))
+        for index, outcome in outcomes.items():
+            if fault := cases[index].fault(outcome):
                 faults.setdefault(index, f"{fault} (attempt {number})")
-    return faults, outcomes
+    return faults, list(outcomes.values())
 
 
 def ask(site: Site, cases: Sequence[Case], patience: Patience = HAS_TO_PASS) -> list[Outcome]:
@@ -35,7 +37,9 @@ def _discover_mtus(site: Site, cases: Sequence[Case]) -> dict[int, str]:
     """Sends the large datagrams that may be lost. They may still not pass a policy, or have a wrong source."""
     faults: dict[int, str] = {}
     large = [index for index, case in enumerate(cases) if case.request.size]
-    for _ in range(DISCOVERIES):
+    for number in range(DISCOVERIES):
+        if number == DISCOVERIES_IF_FAILING:
+            large = [index for index in large if cases[index].passes]
         outcomes = dict(zip(large, ask(site, [cases[index] for index in large], MAY_BE_LOST), strict=True))
         for index, outcome in outcomes.items():
             if violation := cases[index].violation(outcome):
