@@ -16,6 +16,8 @@ from ovnloom.sdk.internal.kernel import netns
 from ovnloom.sdk.internal.kernel.values import Links
 from tests.agent.node import advertise_router, in_namespace, need_node, pod_namespace, sh, wait
 
+pytestmark = pytest.mark.node
+
 PORT, OWN = Link("ovn0", "0a:00:00:00:00:01"), Address("ovn0", "100.64.0.2/16")
 JOIN, PODS = Route("100.64.0.0/16", "ovn0"), Route("10.16.0.0/16", "ovn0", "100.64.0.1", "100.64.0.2")
 SETTING = Sysctl("net/ipv4/conf/ovn0/proxy_arp", "1")

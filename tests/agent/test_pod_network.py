@@ -165,6 +165,7 @@ def state(pod: Host) -> list[str]:
 
 
 @both_families
+@pytest.mark.node
 def test_translations_and_their_connections(network: Network, family: Family) -> None:
     client, pod, server = network
     five, six = (client.udp(f"{family.inside}{host}", 8000) for host in (5, 6))
@@ -196,6 +197,7 @@ def test_translations_and_their_connections(network: Network, family: Family) ->
 
 
 @both_families
+@pytest.mark.node
 def test_a_restart_writes_nothing_and_removes_what_is_no_longer_wanted(network: Network, family: Family) -> None:
     client, pod, server = network
     before = state(pod)
@@ -214,6 +216,7 @@ def test_a_restart_writes_nothing_and_removes_what_is_no_longer_wanted(network: 
 
 
 @both_families
+@pytest.mark.node
 def test_what_somebody_changes_is_repaired(network: Network, family: Family) -> None:
     pod, ip = network.pod, f"ip -{family.version}"
     apply(pod.path, everything(family))
@@ -234,6 +237,7 @@ def test_what_somebody_changes_is_repaired(network: Network, family: Family) -> 
     assert apply(pod.path, everything(family)) == 0
 
 
+@pytest.mark.node
 def test_of_two_rules_with_one_priority_the_right_one_goes(network: Network) -> None:
     narrow, wide = PodRoutingRule(4, 100, 7, source="10.0.0.5"), PodRoutingRule(4, 100, 7)
     apply(network.pod.path, [narrow, wide])
@@ -241,6 +245,7 @@ def test_of_two_rules_with_one_priority_the_right_one_goes(network: Network) -> 
     assert network.pod.run("ip rule show priority 100").split()[1:] == ["from", "10.0.0.5", "lookup", "7", "proto", "112"]
 
 
+@pytest.mark.node
 def test_a_change_of_one_among_2000_writes_one(network: Network) -> None:
     pod = network.pod
     ports = [value for port in range(1, 2000) for value in forwarded_port(V4, port, 5)]
@@ -256,6 +261,7 @@ def test_a_change_of_one_among_2000_writes_one(network: Network) -> None:
     assert apply(pod.path, new, restart=True) == 0
 
 
+@pytest.mark.node
 def test_chains_and_maps_come_and_go_in_place(network: Network) -> None:
     pod = network.pod
     apply(pod.path, router(V4))
@@ -267,6 +273,7 @@ def test_chains_and_maps_come_and_go_in_place(network: Network) -> None:
         assert apply(pod.path, values) == 0
 
 
+@pytest.mark.node
 def test_what_is_refused_is_named_and_the_last_good_state_stays(network: Network) -> None:
     pod = network.pod
     good = [*router(V4), *hidden_behind(V4, 8)]
@@ -282,6 +289,7 @@ def test_what_is_refused_is_named_and_the_last_good_state_stays(network: Network
     assert apply(pod.path, good) == 0
 
 
+@pytest.mark.node
 def test_a_refused_value_costs_only_its_entry(network: Network) -> None:
     pod = network.pod
     entries = {"old": hidden_behind(V4, 8)}
@@ -306,6 +314,7 @@ def test_a_refused_value_costs_only_its_entry(network: Network) -> None:
     assert "clash" not in outcome_of(pod.path, wanted()).refused
 
 
+@pytest.mark.node
 def test_what_the_pod_had_before_stays(network: Network) -> None:
     pod = network.pod
     pod.run("ip route replace default via 10.0.0.1 proto 111; ip route replace 192.0.2.0/24 via 10.0.0.1 proto 111")  # as ADD does
@@ -319,6 +328,7 @@ def test_what_the_pod_had_before_stays(network: Network) -> None:
 
 
 @both_families
+@pytest.mark.node
 def test_an_address_is_announced_when_it_arrives(network: Network, family: Family) -> None:
     _, pod, server = network
     address = f"{family.outside}7"
@@ -330,6 +340,7 @@ def test_an_address_is_announced_when_it_arrives(network: Network, family: Famil
 
 
 @both_families
+@pytest.mark.node
 def test_packets_count_for_the_first_limit_that_they_match(network: Network, family: Family) -> None:
     client, pod, server = network
     inbound = RateLimit("eth0", 8_000, external=f"{family.outside}7")

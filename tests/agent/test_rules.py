@@ -2,10 +2,14 @@
 
 from __future__ import annotations
 
+import pytest
+
 from ovnloom.agent import kernel
 from ovnloom.core.desired.host import HostState, Route, Rule
 from ovnloom.sdk.internal.kernel import netns
 from tests.agent.node import need_node, sh
+
+pytestmark = pytest.mark.node
 
 WANTED: list[HostState] = [
     Rule(1000, "10.20.0.0/24", 100),

@@ -108,6 +108,7 @@ def test_its_node_side_is_asked() -> None:
     assert [route.destination for route in routes] == ["198.51.100.0/24"]
 
 
+@pytest.mark.tools
 def test_the_chart_takes_the_values_and_makes_what_it_made() -> None:
     manifests = render(**{**yaml.safe_load((HERE / "values.yaml").read_text()), "MASTER_NODES": "10.0.0.1"})
     made = set()

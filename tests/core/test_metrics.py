@@ -27,6 +27,7 @@ def impatient() -> Iterator[None]:
     def collecting(phase: str, info: dict[str, int]) -> None:
         time.sleep(0)
 
+    gc.freeze()  # or each full collection would search all that earlier tests have cached
     sys.setswitchinterval(1e-6)
     gc.set_threshold(10)
     gc.callbacks.append(collecting)
