@@ -10,6 +10,8 @@ from pathlib import Path
 import pytest
 
 from ovnloom.cni import build
+from tests.cni.conftest import HOST
+from tests.thorough import on_demand, sample
 
 pytest.importorskip("ziglang")
 MACHINES = {"amd64": 62, "arm64": 183}  # EM_X86_64, EM_AARCH64
@@ -27,7 +29,7 @@ def cache(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
     return folder
 
 
-@pytest.mark.parametrize("arch", build.TARGETS)
+@pytest.mark.parametrize("arch", sample(build.TARGETS, HOST))  # each other one needs its own C library
 @pytest.mark.parametrize("program", [build.binary, build.launcher])
 def test_a_static_binary_of_the_machine(program: Callable[[str], Path], arch: str) -> None:
     data = program(arch).read_bytes()
@@ -40,6 +42,7 @@ def test_a_static_binary_of_the_machine(program: Callable[[str], Path], arch: st
     assert len(data) < 100_000
 
 
+@on_demand
 def test_equal_source_gives_equal_bytes_wherever_it_lies(cache: Path, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     here = {arch: path.read_bytes() for arch, path in build.build(tmp_path / "here").items()}
     shutil.rmtree(cache / "cni")

@@ -21,7 +21,7 @@ from tests.packaging.test_install import MERGE, SYSTEM, Cluster, cluster
 from tests.thorough import on_demand
 
 __all__ = ["cluster"]
-pytestmark = pytest.mark.kube
+pytestmark = [pytest.mark.kube, on_demand]
 
 BEGINNING, *SECTIONS = repository.text("docs/install.md").split("\n## ")
 PARTS = {part.partition("\n")[0]: part for part in SECTIONS} | {"": BEGINNING}
@@ -82,7 +82,6 @@ def test_an_upgrade_keeps_ones_values(installed: Cluster, tmp_path: Path) -> Non
     assert central(installed) == before
 
 
-@on_demand
 def test_an_image_of_another_name(installed: Cluster, tmp_path: Path) -> None:
     commands, _ = repository.blocks(PARTS["The image and its registry"], "sh")
     [pushed] = re.findall(r"(?m)^docker push (\S+)$", commands)
@@ -90,7 +89,6 @@ def test_an_image_of_another_name(installed: Cluster, tmp_path: Path) -> None:
     assert central(installed)[0] == pushed
 
 
-@on_demand
 def test_keys_are_replaced(installed: Cluster, tmp_path: Path) -> None:
     before = installed.get(f"{SYSTEM}/secrets/kube-ovn-tls")["data"]
     run(installed, UNVALIDATED_HELM + repository.blocks(PARTS["Keys"], "sh")[0], tmp_path)
@@ -98,7 +96,6 @@ def test_keys_are_replaced(installed: Cluster, tmp_path: Path) -> None:
     assert before.keys() == after.keys() and not set(before.values()) & set(after.values())
 
 
-@on_demand
 def test_a_dead_master_is_followed_by_another_node(installed: Cluster, tmp_path: Path) -> None:
     commands, *_ = repository.blocks(RECOVERY["A dead master"], "sh")
     run(installed, UNVALIDATED_HELM + commands.replace("DEAD", MASTERS[0]).replace("NEW", NEW), tmp_path)
@@ -110,7 +107,6 @@ def make_secret(cluster: Cluster, name: str, **files: str) -> None:
     cluster.request("POST", f"{SYSTEM}/secrets", {"metadata": {"name": name}, "data": data})
 
 
-@on_demand
 def test_a_certificate_of_ones_own(installed: Cluster, tmp_path: Path) -> None:
     words = ("upgrade", "ovnloom", str(CHART), "--reuse-values", "--set", "certificates.databases=ovn-databases")
     assert "the Secret ovn-databases in kube-system has no ca.crt, tls.crt, tls.key: make it before" in installed.helm(*words, check=False)
@@ -131,7 +127,6 @@ def test_a_certificate_of_ones_own(installed: Cluster, tmp_path: Path) -> None:
     assert "kube-ovn-node-ca" in names and "kube-ovn-tls" not in names
 
 
-@on_demand
 def test_both_families(installed: Cluster, tmp_path: Path) -> None:
     installed.helm("uninstall", "ovnloom", "--no-hooks")
     run(installed, repository.blocks(PARTS["Addresses"], "sh")[0], tmp_path)
