@@ -18,9 +18,10 @@ from tests.e2e.paths import changes, flows, limitations, policies, traces, verdi
 from tests.e2e.paths.case import Case, Limitation
 from tests.e2e.paths.model import all_cases
 from tests.e2e.paths.network import Network
+from tests.e2e.paths.probes import MAY_BE_LOST
 from tests.e2e.paths.report import report, values
 from tests.e2e.paths.site import Site, wait_for_removal
-from tests.e2e.paths.table import covering, few
+from tests.e2e.paths.table import WayOut, covering, few
 from tests.thorough import FULL, on_demand
 
 BATCHES = 3  # of triples, so that the nodes have room for their Pods
@@ -112,3 +113,16 @@ def test_they_arrive_under_policies(batch: Batch) -> None:
     if not site.with_policies:
         site.add_policies()
     check_paths(site)
+
+
+@on_demand
+def test_a_burst_to_an_unresolved_next_hop_is_cut(batch: Batch) -> None:
+    """Shows the limitation next-hop-resolution."""
+    site, _ = batch
+    own = (case for case in all_cases(site) if not case.way and case.passes and not case.request.size)
+    case = next(case for case in own if case.server.target.way_out == WayOut.SNAT_RULE and case.request.protocol == "udp")
+    site.cluster.southbound("--all", "destroy", "MAC_Binding")
+    site.settle()
+    assert any(outcome.failure for outcome in verdicts.ask(site, [case] * 8, MAY_BE_LOST))
+    faults, _ = verdicts.judge(site, [case] * 8)
+    assert not faults
