@@ -36,8 +36,8 @@ _PORT_MAC = re.compile(rb"\0\0\x23\x20\0\x07\x10\x2f\0\x01\xde\x10\0\0(.{6})", r
 # controller(userdata=…) with OVN's action nd_na. That of a distributed rule begins by setting eth.src.
 _ANSWER = re.compile(rb"\0\x03..\0\0\0\x03\0{4}(?:\0\x19\0\x10\x80\0\x08\x06(.{6}))?", re.DOTALL)
 
-# OVN's routers learn an announcement only on the node that sends it. Otherwise all nodes insert the same MAC_Binding at once, and all
-# transactions but one fail, with whatever else they hold. The source address tells announcements, and the mark those of this node.
+# OVN's routers learn an announcement only on the node that sends it. Otherwise all nodes write the same MAC_Binding at once.
+# The source address tells announcements, and the mark those of this node.
 _SOURCE, _ALL_NODES, _OWN = IPv6Address("fe80::6f76:6e6c"), 0x333300000001, 1
 _OF_OTHER_NODES: openflow.Match = {
     "eth_dst": _ALL_NODES,

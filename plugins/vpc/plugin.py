@@ -102,10 +102,7 @@ class VpcPlugin(Plugin):
             yield Finalizer(key_of(VPCS, obj))
             obj = peerings.without_link_local(obj, view)
             external_ports = external.ports_of(obj, self.cluster, view)
-            has_external_neighbours = bool(obj.spec.vpc_peerings or external_ports) or any(
-                subnet.on_router and not subnet.routed_by_vpc for subnet in subnets
-            )
-            yield rows.router(obj, has_external_neighbours=has_external_neighbours)
+            yield rows.router(obj)
             yield from self._routing(obj, subnets, external_ports, view)
             yield from peerings.router_ports(obj, view)
             yield from peerings.policies(obj, subnets)

@@ -10,14 +10,13 @@ from ovnloom.sdk import ParentColumn, Row, RowKey, Subnet, Value
 from ovnloom.sdk.net import Network, address
 
 DEFAULT_ROUTES = {4: "0.0.0.0/0", 6: "::/0"}
-# As in Kube-OVN: MAC bindings expire after 300 s, and are not learnt from the ARP requests of others.
+# MAC bindings expire after 300 s. Broadcasts update them, but add none: every node hears a broadcast on a VLAN and would insert the same
+# row. All transactions but one would fail, with the other bindings that they hold, and each of those nodes would recompute all its flows.
 ROUTER_OPTIONS = {"mac_binding_age_threshold": "300", "dynamic_neigh_routers": "true", "always_learn_from_arp_request": "false"}
 
 
-def router(vpc: Vpc, *, has_external_neighbours: bool = False) -> Row:
-    """*has_external_neighbours*: it has ports to peers or physical networks. It must learn their routers from ARP requests, too."""
-    options = {key: value for key, value in ROUTER_OPTIONS.items() if not has_external_neighbours or key != "always_learn_from_arp_request"}
-    return Row("Logical_Router", {"name": vpc.metadata.name, "options": options})
+def router(vpc: Vpc) -> Row:
+    return Row("Logical_Router", {"name": vpc.metadata.name, "options": ROUTER_OPTIONS})
 
 
 def routes(
