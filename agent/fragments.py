@@ -48,7 +48,7 @@ _ROUTED = 1 << 0  # OVN's flags.loopback, in reg10
 _SAVED, _SEEN, _FROM_TUNNEL = 1 << 25, 1 << 26, 1 << 27  # unused there; OVN clears the flags on the way to the next switch or router
 _HOP_CHOSEN = (1 << 23, 1 << 24)  # the same, for each stage of ECMP
 _LEARNED = 1 << 22  # the same
-_HAIRPIN, _HAIRPIN_REPLY, _HAIRPIN_FOUND_BIT = 1 << 6, 1 << 12, 7  # in reg0; in reg10
+_HAIRPIN, _HAIRPIN_REPLY, HAIRPIN_FOUND_BIT = 1 << 6, 1 << 12, 7  # in reg0; in reg10
 _HAIRPIN_IDLE = 600  # seconds
 _ROUTED_ELSEWHERE = {**_UNTRACKED, "reg10": Bits(_FROM_TUNNEL, _FROM_TUNNEL), **_NO_PODS_PORT}
 
@@ -138,7 +138,7 @@ def _hairpins() -> Iterator[Flow]:
     for first, later, family in zip(_FIRST_FRAGMENTS, _LATER_FRAGMENTS, ("ipv4", "ipv6"), strict=True):
         for found, table in ((_HAIRPIN, CHK_LB_HAIRPIN), (_HAIRPIN_REPLY, CHK_LB_HAIRPIN_REPLY)):
             lesson = Flow(_COOKIE, _PRIORITY, {"eth_type": first["eth_type"], "ip_frag": 3}, table=table)
-            learn = openflow.learn(lesson, ("metadata", f"{family}_src", f"{family}_dst"), "reg10", _HAIRPIN_FOUND_BIT, _HAIRPIN_IDLE)
+            learn = openflow.learn(lesson, ("metadata", f"{family}_src", f"{family}_dst"), "reg10", HAIRPIN_FOUND_BIT, _HAIRPIN_IDLE)
             in_switch = {"reg0": Bits(found, found), "reg10": Bits(0, _ROUTED | _LEARNED)}
             yield from _before(LS_IN_NAT_HAIRPIN, in_switch, learn + _flags(_LEARNED), fragments=[first])
         tracked = {**later, "ct_state": Bits(_TRACKED, _TRACKED | _INVALID)}

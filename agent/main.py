@@ -14,7 +14,7 @@ from typing import Any
 
 import structlog
 
-from ovnloom.agent import conflist, fragments, nat_announcements, ovs, server, stale_connections
+from ovnloom.agent import conflist, fragments, hairpin, nat_announcements, ovs, server, stale_connections
 from ovnloom.agent.attach import Attaching
 from ovnloom.agent.attachment import PublishedAttachment
 from ovnloom.agent.cni import CniHandler
@@ -365,6 +365,7 @@ class Agent:
             tasks.create_task(self.uplinks.run())
             tasks.create_task(RaGuard(self.switch).run())
             tasks.create_task(fragments.run(self.switch))
+            tasks.create_task(hairpin.run(self.switch))
             tasks.create_task(stale_connections.run(self.switch))
             tasks.create_task(nat_announcements.run(self.switch))
             tasks.create_task(NodeAnnotations(self.client, self.nodes, self._options.node_name, self.switch, self.host, self.objects).run())

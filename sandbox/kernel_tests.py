@@ -28,7 +28,12 @@ from ovnloom.sandbox.roots import product_root
 # tests/kernel runs nowhere else. The others run on the host too, with the userspace datapath.
 TESTS = ("tests/kernel", "tests/agent/test_own_address.py")
 # OVNLOOM_TESTS=full adds these.
-MORE_TESTS = ("tests/agent/test_interfaces.py", "tests/functional/nat/test_ways.py", "tests/functional/flows/test_sampling.py")
+MORE_TESTS = (
+    "tests/agent/test_interfaces.py",
+    "tests/functional/nat/test_ways.py",
+    "tests/functional/nat/test_first_packets.py",
+    "tests/functional/flows/test_sampling.py",
+)
 # The tests of a guest run one after the other, so a second guest runs these, which take about half of the time.
 SECOND_HALF = tuple(f"tests/kernel/test_{name}.py" for name in ("evpn", "restart", "wireguard"))
 TEST_TOOLS = ("hypothesis", "pytest", "pytest-asyncio", "pytest-xdist", "rich")  # of the extra `dev`

@@ -1,0 +1,82 @@
+"""What OVN learns from packets must not cost the first one of a connection."""
+
+from __future__ import annotations
+
+import asyncio
+import socket
+from ipaddress import ip_address
+
+import pytest
+
+from ovnloom.agent.announce import advertisement
+from ovnloom.sdk.names import HAIRPIN_IPS
+from tests.agent.conftest import a_node, bed
+from tests.agent.node import sh, wait
+from tests.functional.gateway.live import PORT
+from tests.functional.nat.test_ways import Site, address, exchange, outside, seen, site
+from tests.functional.probes import SILENCE
+from tests.plugins.underlay.objects import manifest
+
+__all__ = ["a_node", "bed", "site"]
+pytestmark = [pytest.mark.node, pytest.mark.ovn]
+VIPS, WEB = ("10.77.0.1", "fd00:77::1"), ("10.66.0.5", "fd00:66::5")
+NEW_MAC = "02:00:00:00:00:99"
+
+
+@pytest.fixture
+async def blue(site: Site) -> Site:
+    await site.live.apply(
+        manifest("Vpc", "blue", enableExternal=True),
+        manifest("Subnet", "inside", vpc="blue", cidrBlock="10.66.0.0/24,fd00:66::/64"),
+    )
+    await site.start("inside", 66, web=5)
+    return site
+
+
+def bindings(site: Site) -> dict[str, str]:
+    listing = ("--bare", "--columns=ip,mac", "find", "MAC_Binding", "logical_port=blue-external")
+    words = site.live.bed.node.run("ovn-sbctl", f"--db={site.live.ovn.ovn.remote('sb')}", *listing).split()
+    return dict(zip(words[::2], words[1::2], strict=True))
+
+
+async def test_announcements_update_mac_bindings_and_add_none(blue: Site) -> None:
+    """Every node hears them, and would insert the same row."""
+    fip, gateway, stranger = (outside("external", host) for host in (150, 254, 99))
+    await blue.live.apply(address("fip", "external", 150), manifest("OvnFip", "fip", ovnEip="fip", ipName="web.d"))
+    assert await blue.ask("router", fip) == seen("web", gateway)
+
+    wire, mac = await blue.socket("router", socket.AF_PACKET, socket.SOCK_RAW), bytes.fromhex(NEW_MAC.replace(":", ""))
+    for _, ipv6 in (stranger, gateway):
+        wire.sendto(advertisement(mac, ip_address(ipv6).packed), ("external", 0))
+    router = blue.live.spaces["router"].rpartition("/")[2]
+    sh("ip", "netns", "exec", router, "sysctl", "-qw", "net.ipv4.conf.external.arp_notify=1")
+    sh("ip", "-n", router, "address", "add", f"{stranger[0]}/24", "dev", "external")
+    sh("ip", "-n", router, "link", "set", "external", "address", NEW_MAC)
+
+    await asyncio.to_thread(wait, lambda: {bindings(blue)[one] for one in gateway} == {NEW_MAC}, "the gateway's new MAC")
+    await blue.live.settled()
+    assert set(bindings(blue)) == set(gateway)
+
+
+async def test_a_pod_gets_its_first_reply_from_itself(blue: Site) -> None:
+    """The switch has cached flows for replies before OVN learns to recognize them. Replies to a VIP show first-hairpin-reply."""
+    ports = [{"protocol": "UDP", "port": 53, "targetPort": PORT}]
+    await blue.live.apply(manifest("SwitchLBRule", "web", vip=",".join(VIPS), endpoints=list(WEB), ports=ports))
+
+    async def first_reply(vip: str, source: str, **patience: float) -> str:
+        flow = await blue.flow("web", vip, 53)
+        with blue.live.busy_switch():
+            blue.servers["web"].sendto(b"unasked", (source if ":" in source else f"::ffff:{source}", flow.getsockname()[1] ^ 1))
+            await asyncio.sleep(SILENCE)
+            return await exchange(flow, **patience)
+
+    for vip, source in zip(VIPS, HAIRPIN_IPS.values(), strict=True):
+        assert await first_reply(vip, source) == f"web {source}"
+
+    nbctl = blue.live.ovn.ovn.nbctl
+    for balancer in nbctl("--bare", "--columns=_uuid", "list", "Load_Balancer").split():
+        nbctl("remove", "Load_Balancer", balancer, "options", "hairpin_snat_ip")  # as with hairpinFromVip
+    await blue.live.settled()
+    assert not await first_reply(VIPS[0], VIPS[0], seconds=SILENCE)
+    await blue.live.settled()
+    assert await blue.ask("web", VIPS[:1], 53) == seen("web", VIPS[:1])
