@@ -26,7 +26,7 @@ START = """
 ovsdb-tool create /run/conf.db /usr/share/openvswitch/vswitch.ovsschema
 ovsdb-server --detach --pidfile --log-file=/run/ovsdb-server.log --remote=punix:/run/db.sock /run/conf.db
 ovs-vsctl --no-wait "$@"
-exec ovs-vswitchd --detach --pidfile --log-file=/run/ovs-vswitchd.log
+LD_PRELOAD=libjemalloc.so.2 exec ovs-vswitchd --detach --pidfile --log-file=/run/ovs-vswitchd.log
 """
 
 

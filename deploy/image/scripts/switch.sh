@@ -88,7 +88,10 @@ prepare_switch() {
   [ -O $R/db.sock ] || chown "$EUID" $R/db.sock
   rm -f $R/*.mgmt $R/*.snoop $R/ovs-vswitchd.*.ctl # stale sockets look as if the switch were there
 }
-run_switch() { log_to openvswitch/ovs-vswitchd && exec ovs-vswitchd "${LOGGING[@]}" --pidfile --overwrite-pidfile unix:$R/db.sock; }
+run_switch() {
+  [ "$DATAPATH_TYPE" = system ] || use_jemalloc # in userspace it allocates 32 buffers for each port whenever a packet arrives at any
+  log_to openvswitch/ovs-vswitchd && exec ovs-vswitchd "${LOGGING[@]}" --pidfile --overwrite-pidfile unix:$R/db.sock
+}
 started_switch() {
   local restored seconds release=(remove Open_vSwitch . other_config flow-restore-wait)
   local delay=(set Open_vSwitch . "external_ids:ovn-ofctrl-wait-before-clear=$WAIT_BEFORE_CLEAR")
