@@ -105,7 +105,7 @@ class Plan:
 
     def mine(self, name: str) -> bool:
         """Whether *name* is one of this cluster's namespaces or containers, of any size it ever had."""
-        return re.fullmatch(rf"{self.name}-(lan|out|seed|bench|guest2?|control|switch|router|{'|'.join(VLANS)}|node\d+)", name) is not None
+        return re.fullmatch(rf"{self.name}-(lan|out|seed|bench|guest2?|control|switch|router|untagged|vlan\d+|node\d+)", name) is not None
 
     @property
     def nodes(self) -> list[str]:

@@ -12,7 +12,7 @@ from ovnloom.sandbox.plan import BadPlan, Options, load_plan, make_plan
 
 def test_only_its_own_names_are_a_beds(tmp_path: Path) -> None:
     plan = make_plan(Cache(tmp_path), "loom", Options())
-    assert all(plan.mine(name) for name in ("loom-lan", "loom-out", "loom-seed", "loom-node1", "loom-node17", "loom-switch", "loom-vlan10"))
+    assert all(plan.mine(name) for name in ("loom-lan", "loom-out", "loom-seed", "loom-node1", "loom-node17", "loom-switch", "loom-vlan31"))
     assert not any(plan.mine(name) for name in ("loom2-node1", "xloom-node1", "loom-node", "loom-node1x", "loom", "loom-other"))
 
 

@@ -5,13 +5,14 @@ from __future__ import annotations
 import time
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, field
+from itertools import chain
 
 from ovnloom.agent.stale_connections import _REVALIDATED
 from tests.e2e.cluster import Json
 from tests.e2e.paths import model
 from tests.e2e.paths.case import Case, Peer
 from tests.e2e.paths.network import CLOSED_PORT, PORT, Network, Server
-from tests.e2e.paths.site import Site
+from tests.e2e.paths.site import Site, all_at_once
 from tests.e2e.paths.streams import Faults, streaming
 from tests.e2e.paths.table import BY_NODE, CUSTOM_VPCS, WayIn, WayOut
 
@@ -45,11 +46,11 @@ def run(site: Site, pairs: Pairs) -> Findings:
     for server, _ in pairs:
         if server.target.way_in == WayIn.CLUSTER_IP:  # it comes back with the same addresses
             rules[server.name][0]["spec"] |= {"clusterIP": next(iter(server.front.values())), "clusterIPs": [*server.front.values()]}
+    all_rules = list(chain.from_iterable(rules.values()))
     edited = [(server, twin) for server, twin in pairs if server.port != PORT]
 
     def replace(new: list[Json]) -> None:
-        for rule in new:
-            site.cluster.api.request("PATCH", site.path(rule), {"spec": rule["spec"]})
+        all_at_once(lambda rule: site.cluster.api.request("PATCH", site.path(rule), {"spec": rule["spec"]}), new)
         site.wait_until_ready(new)
 
     def edit() -> None:
@@ -59,11 +60,11 @@ def run(site: Site, pairs: Pairs) -> Findings:
         replace([rule for server, twin in pairs for rule in network.way_in(server, twin)])
 
     def delete() -> None:
-        site.cluster.delete_paths([site.path(rule) for some in rules.values() for rule in some])
+        all_at_once(lambda rule: site.cluster.delete_paths([site.path(rule)]), all_rules)
 
     def create() -> None:
-        site.cluster.create(*(rule for some in rules.values() for rule in some))
-        site.wait_until_ready([rule for some in rules.values() for rule in some])
+        site.create_at_once(all_rules)
+        site.wait_until_ready(all_rules)
 
     first = {server.name: server.pod.name for server, _ in pairs}
     second = first | {server.name: f"{server.pod.name}:{CLOSED_PORT}" for server, _ in edited}

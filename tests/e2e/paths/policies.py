@@ -49,8 +49,7 @@ def _write_rules(site: Site, *, with_rule: bool) -> None:
             rules.insert(0, {"direction": "to-lport", "priority": 1003, "action": "drop", "match": f"tcp.dst == {UNUSED_PORT}"})
     site.update("networkpolicy", "paths", NAMESPACE, spec=policy)
     site.update("security-group", "paths", spec=group)
-    for subnet, rules in acls.items():
-        site.update("subnet", subnet, spec={"acls": rules})
+    site.set_acls(acls)
 
 
 def _servers(site: Site) -> list[Server]:

@@ -32,6 +32,7 @@ TCP_INFO = struct.Struct("68xI28xI")  # tcpi_rtt and tcpi_total_retrans of linux
 CLONE_NEWNET, SIOCGIFHWADDR, ETH_P_ALL = 0x40000000, 0x8927, 3
 LIBC = ctypes.CDLL(None, use_errno=True)
 HOME = os.open("/proc/self/ns/net", os.O_RDONLY)
+Answer = tuple[str, float]  # why a request got no reply from the address that it asked, if so, and when it was sent
 
 
 @contextmanager
@@ -166,15 +167,16 @@ class Probe:
             if icmp_type(packet, peer[0]) in (8, 128):
                 self.record(name, packet[-TOKEN:], peer[0])
 
-    async def ask(self, requests: list[tuple[str, float, str, str, str, int, str, int, float]], at_once: int) -> dict[str, str]:
-        """By token, why a request got no reply from the address that it asked; empty if it got one."""
+    async def ask(self, requests: list[tuple[str, float, str, str, str, int, str, int, float]], at_once: int) -> dict[str, Answer]:
+        """Sends *requests*, and returns what became of each by its token."""
         limit = asyncio.Semaphore(at_once)
 
-        async def one(token: str, holds: float, *request: Any) -> tuple[str, str]:
+        async def one(token: str, holds: float, *request: Any) -> tuple[str, Answer]:
             async with limit:
+                sent_at = time.time()
                 sending = asyncio.create_task(self.send(token, *request))
                 await asyncio.wait([sending], timeout=holds)
-            return token, await sending
+            return token, (await sending, sent_at)
 
         return dict(await asyncio.gather(*(one(*request) for request in requests)))
 
@@ -257,7 +259,7 @@ class Probe:
                             sock.send(f"{name}{self.sent[name]:0{SEQUENCE}}".encode())
                             sock.recv(65536)
                         self.sent[name] += 1
-                        await asyncio.sleep(INTERVAL)
+                        await asyncio.sleep(INTERVAL - time.time() % INTERVAL)  # with the others: a switch pays for each wake-up
                 await asyncio.sleep(INTERVAL)
 
         self.flows += [asyncio.create_task(flow(*each)) for each in flows]

@@ -13,7 +13,7 @@ from pathlib import Path
 from typing import Any, NamedTuple
 
 from tests.e2e.cluster import SYSTEM, Cluster
-from tests.e2e.paths.probe import SEQUENCE, TOKEN
+from tests.e2e.paths.probe import SEQUENCE, TOKEN, Answer
 
 DATA_CENTRE = "data centre"
 
@@ -63,6 +63,7 @@ class Request(NamedTuple):
 
 class Outcome(NamedTuple):
     failure: str  # empty if the reply arrived
+    sent_at: float
     seen: Mapping[str, str]  # by the name of each server that got the request, its source
 
 
@@ -97,17 +98,17 @@ class Probes:
     def claim(self, end: End, interface: str) -> None:
         self._call(end.machine, "claim", end.space, interface, [*end.addresses.values()])
 
-    def ask(self, requests: Sequence[tuple[Request, Patience]]) -> list[Outcome]:
-        """Sends each request once."""
+    def ask(self, requests: Sequence[tuple[Request, Patience]], *, one_by_one: bool = False) -> list[Outcome]:
+        """Sends each request once. *one_by_one*: each probe waits for a reply before it sends the next."""
         tokens = [next(self._tokens) for _ in requests]
         work = []
         for (request, patience), token in zip(requests, tokens, strict=True):
             work.append((request.client, (token, patience.holds, *request.words(), request.size, patience.timeout)))
-        failures: dict[str, str] = {}
-        for answer in self._spread("ask", work, self._at_once):
-            failures |= answer
+        answers: dict[str, Answer] = {}
+        for answer in self._spread("ask", work, 1 if one_by_one else self._at_once):
+            answers |= answer
         seen = self.collect()
-        return [Outcome(failures[token], seen.get(token, {})) for token in tokens]
+        return [Outcome(*answers[token], seen.get(token, {})) for token in tokens]
 
     @contextmanager
     def repeating(self, requests: Sequence[Request], interval: float) -> Iterator[list[Sent]]:

@@ -3,10 +3,12 @@
 from __future__ import annotations
 
 import subprocess
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack, contextmanager
 from itertools import chain
+from pathlib import Path
+from typing import TypeVar
 
 from ovnloom.sandbox import datacentre
 from ovnloom.sandbox import network as wires
@@ -35,10 +37,17 @@ from tests.e2e.paths.table import BY_NODE, Host, Place, Policy, WayIn, WayOut
 
 PODS_CPU_WEIGHT = "/sys/fs/cgroup/kubepods.slice/cpu.weight"
 WITHOUT_READY = ("Namespace", "NetworkAttachmentDefinition", "Vlan", "Service")
+Item = TypeVar("Item")
 
 
 def family_of(address: str) -> str:
     return "6" if ":" in address else "4"
+
+
+def all_at_once(write: Callable[[Item], object], items: Iterable[Item]) -> None:
+    """Calls *write* for *items* in any order. One after the other, each would cost every node a recomputation."""
+    with ThreadPoolExecutor(16) as pool:
+        list(pool.map(write, items))
 
 
 class Site:
@@ -96,7 +105,8 @@ class Site:
         cluster, network, gateway = self.cluster, self.network, self.network.hosts[Host.GATEWAY]
         with ExitStack() as undo:
             for vlan in set(self.vlans) - set(VLANS.values()):
-                self._remove_vlan(vlan)  # a run that was killed leaves it behind
+                if Path(self.space(f"vlan{vlan}")).exists():  # of a run that was killed
+                    self._remove_vlan(vlan)
                 undo.callback(self._remove_vlan, vlan)
                 self._add_vlan(vlan)
             for family, via in self.node(network.hosts[Host.WORKER]).addresses.items():
@@ -128,9 +138,7 @@ class Site:
             yield self
 
     def create_at_once(self, objects: Sequence[Json]) -> None:
-        """Creates *objects* in any order. One after the other, each would cost every node a recomputation."""
-        with ThreadPoolExecutor(16) as pool:
-            list(pool.map(self.cluster.create, objects))
+        all_at_once(self.cluster.create, objects)
 
     def settle(self) -> None:
         self.neighbours.keep()
@@ -144,11 +152,15 @@ class Site:
 
     def add_policies(self) -> None:
         self.cluster.create(*self.network.policies())
-        for server in self.network.with_policy(Policy.SECURITY_GROUP):
-            self.update("pod", server.pod.name, NAMESPACE, notes={f"{server.provider}.kubernetes.io/security_groups": "paths"})
-        for subnet, acls in self.network.subnet_acls().items():
-            self.update("subnet", subnet, spec={"acls": acls})
+        all_at_once(self._join_security_group, self.network.with_policy(Policy.SECURITY_GROUP))
+        self.set_acls(self.network.subnet_acls())
         self.with_policies = True
+
+    def _join_security_group(self, server: Server) -> None:
+        self.update("pod", server.pod.name, NAMESPACE, notes={f"{server.provider}.kubernetes.io/security_groups": "paths"})
+
+    def set_acls(self, acls: dict[str, list[Json]]) -> None:
+        all_at_once(lambda subnet: self.update("subnet", subnet, spec={"acls": acls[subnet]}), acls)
 
     def update(self, kind: str, name: str, namespace: str = "", *, spec: Json | None = None, notes: Json | None = None) -> None:
         patch = {"spec": spec} if spec else {"metadata": {"annotations": notes}}
@@ -262,11 +274,13 @@ class Site:
         """Deletes them without waiting: these tests run last, and the next ones begin with ``wait_for_removal``."""
         paths, self.cluster.api.created[first:] = self.cluster.api.created[first:], []
         self.update("vpc", DEFAULT_VPC, spec={"enableExternal": None, "extraExternalSubnets": None})
-        for path in reversed(paths):
-            try:
-                self.cluster.api.request("DELETE", path, {"propagationPolicy": "Background"})
-            except CommandFailed as failed:
-                assert failed.code == 404, failed
+        all_at_once(self._delete, (path for path in reversed(paths) if f"/namespaces/{NAMESPACE}/" not in path))
+
+    def _delete(self, path: str) -> None:
+        try:
+            self.cluster.api.request("DELETE", path, {"propagationPolicy": "Background"})
+        except CommandFailed as failed:
+            assert failed.code == 404, failed
 
 
 def wait_for_removal(cluster: Cluster) -> None:

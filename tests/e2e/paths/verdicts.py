@@ -5,21 +5,25 @@ from __future__ import annotations
 from collections.abc import Sequence
 
 from tests.e2e.cluster import IN_A_ROW
+from tests.e2e.paths import bindings, model
 from tests.e2e.paths.case import Case
 from tests.e2e.paths.probes import HAS_TO_FAIL, HAS_TO_PASS, MAY_BE_LOST, Outcome, Patience
 from tests.e2e.paths.site import Site
 
-# Packets that may be lost first: by the limitations next-hop-resolution and first-fragments, and at each narrower link in either direction.
+# Large datagrams that may be lost first: one at each narrower link in either direction, which answers with its MTU.
 DISCOVERIES = 5
 DISCOVERIES_IF_FAILING = 3
+Faults = dict[int, str]  # by the index of the case
 
 
-def judge(site: Site, cases: Sequence[Case]) -> tuple[dict[int, str], list[Outcome]]:
-    """Returns the first fault of each wrong case by its index, and the outcomes of the last round."""
-    faults = _discover(site, cases)
+def judge(site: Site, cases: Sequence[Case]) -> tuple[Faults, list[Outcome]]:
+    """Returns the first fault of each wrong case, and the outcomes of the last round."""
+    faults = _send_first_packets(site, cases)
+    site.settle()  # the flows for the next hops that routers have resolved: see the limitation first-fragments
+    faults = _discover_mtus(site, cases) | faults
     outcomes: dict[int, Outcome] = {}
     for number in range(1, IN_A_ROW + 1):
-        chosen = [index for index, case in enumerate(cases) if number == IN_A_ROW or not case.limitation]  # known failures: only last
+        chosen = [index for index, case in enumerate(cases) if _is_due(case, number)]
         outcomes = dict(zip(chosen, ask(site, [cases[index] for index in chosen]), strict=True))
         for index, outcome in outcomes.items():
             if fault := cases[index].fault(outcome):
@@ -27,19 +31,44 @@ def judge(site: Site, cases: Sequence[Case]) -> tuple[dict[int, str], list[Outco
     return faults, list(outcomes.values())
 
 
-def ask(site: Site, cases: Sequence[Case], patience: Patience = HAS_TO_PASS) -> list[Outcome]:
+def ask(site: Site, cases: Sequence[Case], patience: Patience = HAS_TO_PASS, *, one_by_one: bool = False) -> list[Outcome]:
     """Sends each request once. *patience* is for those that are expected to pass."""
     site.neighbours.keep()
-    return site.probes.ask([(case.request, patience if case.passes else HAS_TO_FAIL) for case in cases])
+    requests = [(case.request, patience if case.passes else HAS_TO_FAIL) for case in cases]
+    return site.probes.ask(requests, one_by_one=one_by_one)
 
 
-def _discover(site: Site, cases: Sequence[Case]) -> dict[int, str]:
-    """Lets routers resolve their next hops and hosts learn path MTUs. Packets may be lost, but not pass a policy or have a wrong source.
+def _is_due(case: Case, attempt: int) -> bool:
+    if case.limitation:
+        return attempt == IN_A_ROW
+    return attempt > 1 or bool(case.request.size)  # the first packet of a small request was its first attempt
 
-    Each round has all large datagrams: a node keeps one path MTU per destination, so what one case teaches it can cost another a packet.
+
+def _send_first_packets(site: Site, cases: Sequence[Case]) -> Faults:
+    """Judges the very first packet of each path. In place of a large datagram that is a small one.
+
+    Each of the four probes has one on its way, because a router queues four packets while it resolves a next hop.
     """
-    faults: dict[int, str] = {}
-    chosen = [index for index, case in enumerate(cases) if case.passes or case.request.size]
+    small = [model.classified(site, case._replace(request=case.request._replace(size=0))) for case in cases]
+    chosen = [index for index, case in enumerate(small) if not case.limitation]
+    chosen.sort(key=lambda index: small[index].passes)  # what a policy forbids comes first
+    sent = [small[index] for index in chosen]
+    results = list(zip(sent, ask(site, sent, one_by_one=True), strict=True))
+    known = bindings.lost_in_a_race(site, results)
+    faults = {}
+    for index, (case, outcome) in zip(chosen, results, strict=True):
+        if (fault := case.fault(outcome)) and case not in known:
+            faults[index] = f"{fault} (first packet)"
+    return faults
+
+
+def _discover_mtus(site: Site, cases: Sequence[Case]) -> Faults:
+    """Lets hosts learn path MTUs. These datagrams may be lost, but not pass a policy or have a wrong source.
+
+    Each round has all of them: a node keeps one path MTU per destination, so what one case teaches it can cost another a packet.
+    """
+    faults: Faults = {}
+    chosen = [index for index, case in enumerate(cases) if case.request.size]
     for number in range(DISCOVERIES):
         if number == DISCOVERIES_IF_FAILING:
             chosen = [index for index in chosen if cases[index].passes]
@@ -49,5 +78,4 @@ def _discover(site: Site, cases: Sequence[Case]) -> dict[int, str]:
                 faults.setdefault(index, violation)
         if not any(outcome.failure for outcome in outcomes.values()):
             break
-        chosen = [index for index in chosen if outcomes[index].failure or cases[index].request.size]
     return faults

@@ -1,0 +1,36 @@
+"""Nodes that insert the same MAC binding at once: the limitation mac-binding-race, as ``ovn-controller`` logs it."""
+
+from __future__ import annotations
+
+import re
+import warnings
+from collections.abc import Sequence
+from datetime import datetime
+
+from tests.e2e.paths.case import Case
+from tests.e2e.paths.probes import Outcome
+from tests.e2e.paths.site import Site
+
+LONGEST_COMMIT = 4.0  # seconds from a packet to the failure of the transaction that has the binding for its next hop
+QUEUED = 4  # first packets on their way at any time
+
+
+def lost_in_a_race(site: Site, results: Sequence[tuple[Case, Outcome]]) -> list[Case]:
+    """Returns the cases whose packet was lost just before a transaction of a node failed, and warns of each."""
+    lost = [(case, outcome.sent_at) for case, outcome in results if case.passes and outcome.failure and not case.violation(outcome)]
+    explained = []
+    for failed_at in _failed_commits(site):
+        waiting = [case for case, sent_at in lost if 0 < failed_at - sent_at < LONGEST_COMMIT]
+        explained += waiting[:QUEUED]
+    for case in explained:
+        warnings.warn(f"known failure mac-binding-race: {case.request.client.name} -> {case.request.address}", stacklevel=1)
+    return explained
+
+
+def _failed_commits(site: Site) -> list[float]:
+    moments = []
+    for node in site.cluster.plan.nodes:
+        log = site.cluster.on(node, "cat", "/var/log/ovn/ovn-controller.log")
+        for stamp in re.findall(r"(?m)^(\S+?)\|.*OVNSB commit failed", log):
+            moments.append(datetime.fromisoformat(stamp).timestamp())
+    return moments
