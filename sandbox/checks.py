@@ -5,10 +5,12 @@ from __future__ import annotations
 import os
 import subprocess
 import sys
-from concurrent.futures import ThreadPoolExecutor
+from concurrent.futures import Future, ThreadPoolExecutor
 from functools import partial
 from pathlib import Path
 from typing import Literal
+
+from rich.console import Console
 
 from ovnloom.sandbox import bed, build, guest_disk, host, kernel_tests
 from ovnloom.sandbox.paths import CHECKOUT
@@ -66,6 +68,18 @@ def build_everything(plan: Plan, board: Board, *, install: bool) -> None:
     kernel_tests.prepare(plan.cache, board, "debian13", install=install)
 
 
+def build_in_background(plan: Plan, log: Path, *, install: bool) -> None:
+    """Builds with the processor time that others leave. It lowers the priority of the calling thread for good."""
+    os.nice(10)
+    with log.open("w") as file:
+        build_everything(plan, Board(Console(file=file, soft_wrap=True)), install=install)
+
+
+def wait_for_builds(builds: Future[None], log: Path, board: Board) -> None:
+    with board.live(), board.step("programs and images", log):
+        builds.result()
+
+
 def start_cluster(plan: Plan, board: Board, *, install: bool) -> None:
     """Brings the present code to the cluster of that name, whatever its options are, or creates it."""
     saved = load_plan(plan.cache, plan.name)
@@ -89,9 +103,12 @@ def run_cluster_tests(run: Run, *arguments: str) -> None:
 def run_default_tier(run: Run, *, install: bool) -> None:
     """Runs all phases. A cluster needs processors even when nobody uses it, so it comes last."""
     plan, board = run.plan, run.board
-    run.phase("linters", partial(lint, plan, board))
-    run.tests("unit tests", "-m", MARKS["fast"], *UNIT_TESTS, processes=CPUS)
-    run.phase("builds", partial(build_everything, plan, board, install=install))
+    log = build.fresh_log(plan.cache, f"builds-{plan.name}")
+    with ThreadPoolExecutor(1) as background:  # builds often wait for the network or the disk
+        builds = background.submit(build_in_background, plan, log, install=install)
+        run.phase("linters", partial(lint, plan, board))
+        run.tests("unit tests", "-m", MARKS["fast"], *UNIT_TESTS, processes=CPUS)
+        run.phase("rest of the builds", partial(wait_for_builds, builds, log, board))
     run.tests("real programs", "-m", WITH_PROGRAMS, OFF_THE_CLUSTER, processes=3 * CPUS)  # they often wait for other programs
     run.phase("kernel datapath", partial(run_in_guests, run, install=install, whole=True))
     run.phase("cluster: start", partial(start_cluster, plan, board, install=install))

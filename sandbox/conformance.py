@@ -17,6 +17,7 @@ from ovnloom.sandbox import build, golang, images, store, teardown
 from ovnloom.sandbox.cluster import in_lan, kubectl, kubernetes_environment
 from ovnloom.sandbox.command import MORTAL, CommandFailed, merged_environment
 from ovnloom.sandbox.container import Machine
+from ovnloom.sandbox.paths import key_of
 from ovnloom.sandbox.plan import Plan
 from ovnloom.sandbox.progress import Board
 from ovnloom.sandbox.specs import Choice
@@ -84,12 +85,12 @@ def table(specs: Iterable[Spec]) -> Table:
 def run(plan: Plan, board: Board, choice: Choice, procs: int) -> bool:
     """Runs the specs of *choice*, *procs* at once; prints the table; returns whether all passed.
 
-    Results stay in the cluster's folder.
+    Results stay among the cache's logs, where they outlast the cluster.
     Raises ``CommandFailed`` when the suite did not get as far as a report.
     """
     focus, skip = choice
-    folder, programs = plan.folder / "e2e", golang.suite().path(plan.cache)
-    folder.mkdir(exist_ok=True)
+    folder, programs = plan.cache.logs / f"specs-{plan.name}-{key_of(focus, skip)}", golang.suite().path(plan.cache)
+    folder.mkdir(parents=True, exist_ok=True)
     report, log = folder / "report.json", folder / "log"
     report.unlink(missing_ok=True)
     chosen = [f"-focus={focus}", *([f"-skip={skip}"] if skip else [])]

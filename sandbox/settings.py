@@ -87,8 +87,6 @@ def kube_proxy(plan: Plan, node: str) -> str:
             "clusterCIDR": plan.pods,
             "clientConnection": {"kubeconfig": "/pki/proxy.kubeconfig"},
             "conntrack": {} if node in plan.machines else {"maxPerCore": 0, "tcpEstablishedTimeout": "0s"},
-            "nftables": {"minSyncPeriod": "100ms"},
-            "iptables": {"minSyncPeriod": "100ms"},
         },
         indent=1,
     )

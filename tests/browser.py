@@ -17,6 +17,8 @@ from ovnloom.sandbox.paths import default_cache
 
 PATIENCE_MS = 90_000
 ONLY_LOOPBACK = ("--host-resolver-rules=MAP * ~NOTFOUND, EXCLUDE 127.0.0.1", "--no-proxy-server")
+AXE = {"preload": False, "resultTypes": ["violations"]}
+ONLY_COLOURS = {"runOnly": ["color-contrast", "link-in-text-block"]}  # the rest is the same in both schemes
 
 
 def need(program: str) -> None:
@@ -27,7 +29,8 @@ def need(program: str) -> None:
 class Tab:
     """*faults* has script errors, violations of the content security policy, dialogs, and requests to others than the proxy."""
 
-    def __init__(self, page: Page, address: str) -> None:
+    def __init__(self, page: Page, address: str, pictures: Path | None) -> None:
+        self._pictures = pictures
         self.page, self.address, self.faults = page, address, list[str]()
         page.on("pageerror", lambda error: self.faults.append(str(error)))
         page.on("dialog", lambda dialog: self.faults.append(dialog.message))
@@ -52,19 +55,20 @@ class Tab:
             self.page.keyboard.press("Tab")
         pytest.fail(f"the keyboard does not reach {target}")
 
-    def check(self, picture: Path) -> None:
-        """In light and dark: axe finds nothing, and a screenshot is saved."""
+    def check(self, view: str) -> None:
+        """Fails if axe finds a fault in light or dark. Saves screenshots with the name *view*, if pictures are wanted."""
         if not self.page.evaluate("'axe' in window"):
             self.page.evaluate((web.packages(default_cache()) / "node_modules/axe-core/axe.min.js").read_text())
-        for scheme in ("dark", "light"):
+        for scheme, rules in (("dark", ONLY_COLOURS), ("light", {})):
             self.page.emulate_media(color_scheme=scheme)
-            self.page.screenshot(path=f"{picture}-{scheme}.png")
-            found = self.page.evaluate("axe.run({preload: false}).then(result => result.violations)")
+            if self._pictures:
+                self.page.screenshot(path=self._pictures / f"{view}-{scheme}.png")
+            found = self.page.evaluate("options => axe.run(options).then(result => result.violations)", AXE | rules)
             assert not [(one["id"], node["html"], node["failureSummary"]) for one in found for node in one["nodes"]], scheme
 
 
 @contextmanager
-def opened(*ko: str) -> Iterator[Tab]:
+def opened(*ko: str, pictures: Path | None = None) -> Iterator[Tab]:
     """*ko* starts `kubectl ko`."""
     need("chromium")
     with ExitStack() as stack:
@@ -75,6 +79,6 @@ def opened(*ko: str) -> Iterator[Tab]:
         page.set_default_timeout(PATIENCE_MS)
         address = proxy.stdout.readline().strip() if proxy.stdout else ""
         assert address, "kubectl ko page has ended"
-        tab = Tab(page, address)
+        tab = Tab(page, address, pictures)
         yield tab
         assert not tab.faults and not page.context.cookies()

@@ -41,6 +41,7 @@ LONGEST = (
 WITH_TOOLS = {Path(__file__).parent / name for name in ("packaging", "cni")}
 IN_GUEST = os.environ.get("OVNLOOM_TEST_DATAPATH") == "system"  # of ./loom test kernel
 GARBAGE_AFTER = 50_000  # new objects. With Python's own 700 it searches for garbage a tenth of the time
+gc.set_threshold(GARBAGE_AFTER)
 yaml.SafeLoader = yaml.CSafeLoader  # type: ignore[misc,assignment]  # `yaml.safe_load` reads the same, ten times as fast
 
 
@@ -84,7 +85,6 @@ def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item
 def pytest_collection_finish() -> None:
     """What is imported and collected stays until the end: nobody needs to search it for garbage again and again."""
     gc.freeze()
-    gc.set_threshold(GARBAGE_AFTER)
 
 
 @pytest.fixture(autouse=True)

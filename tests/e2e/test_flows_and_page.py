@@ -89,28 +89,28 @@ def pods(cluster: Cluster) -> Iterator[Pods]:
 
 
 @pytest.fixture
-def pictures(request: pytest.FixtureRequest, tmp_path: Path) -> Path:
-    return Path(request.config.getoption("--pictures", None) or tmp_path)
+def pictures(request: pytest.FixtureRequest) -> Path | None:
+    return request.config.getoption("--pictures", None)
 
 
-def browser(*options: str) -> AbstractContextManager[Tab]:
-    return opened(sys.executable, "-m", "ovnloom.sandbox", "ko", *options)
+def browser(pictures: Path | None, *options: str) -> AbstractContextManager[Tab]:
+    return opened(sys.executable, "-m", "ovnloom.sandbox", "ko", *options, pictures=pictures)
 
 
-def test_why_does_web_not_reach_db(pods: Pods, pictures: Path) -> None:
-    with browser() as tab:
+def test_why_does_web_not_reach_db(pods: Pods, pictures: Path | None) -> None:
+    with browser(pictures) as tab:
         tab.open()
         tab.page.get_by_role("group", name="Map").wait_for()
-        tab.check(pictures / "cluster")
+        tab.check("cluster")
         tab.page.get_by_role("combobox", name="Search").fill("shop")
         tab.page.get_by_role("option", name="shop Namespace").first.click()
         tab.link("web to db, dropped").click()
         tab.shows("NetworkPolicy shop/db-access isolates the destination", "shop/db:5432")
-        tab.check(pictures / "map")
+        tab.check("map")
         tab.page.reload()
         tab.link("Trace it").click()
         tab.shows("ingress: dropped by NetworkPolicy shop/db-access")
-        tab.check(pictures / "why")
+        tab.check("why")
         tab.link("shop/db-access").click()
         tab.shows("app: checkout", pods["db"].name)
         tab.link("Try a change").click()
@@ -118,30 +118,30 @@ def test_why_does_web_not_reach_db(pods: Pods, pictures: Path) -> None:
         tab.page.go_back()
         tab.link(pods["db"].name).click()
         tab.shows(f"{pods['db'].name}.shop", pods["db"].mac)
-        tab.check(pictures / "pod")
+        tab.check("pod")
 
         tab.link("All flows").click()
         tab.shows("Decided by")
         tab.link("dropped").click()
         tab.shows("isolates the destination")
-        tab.check(pictures / "flows")
+        tab.check("flows")
 
         tab.link("What if?").click()
         content = list(yaml.safe_dump(db_access("catalog", "web")).encode("utf-16"))
         drag = "bytes => { const drag = new DataTransfer(); drag.items.add(new File([new Uint8Array(bytes)], 'p.yaml')); return drag }"
         tab.page.get_by_label("Manifest").dispatch_event("drop", {"dataTransfer": tab.page.evaluate_handle(drag, content)})
         tab.shows("cut shop/checkout → shop/db 5432/tcp", "opened shop/web → shop/db 5432/tcp")
-        tab.check(pictures / "what-if")
+        tab.check("what-if")
 
         for link, text in (("Topology", "node1"), ("Addresses", "IPv"), ("ovn-default", pods["web"].mac)):
             tab.link(link).click()
             tab.shows(text)
-            tab.check(pictures / link.lower())
+            tab.check(link.lower())
 
 
 @on_demand
-def test_a_tenant_with_the_keyboard(pods: Pods, cluster: Cluster, pictures: Path) -> None:
-    with browser(TENANT) as tab:
+def test_a_tenant_with_the_keyboard(pods: Pods, cluster: Cluster, pictures: Path | None) -> None:
+    with browser(pictures, TENANT) as tab:
         keys = tab.page.keyboard
         tab.open()
         tab.shows("Other Namespaces")
@@ -149,7 +149,7 @@ def test_a_tenant_with_the_keyboard(pods: Pods, cluster: Cluster, pictures: Path
         tab.page.get_by_role("option", name="shop Namespace").wait_for()
         keys.type("p")
         tab.page.get_by_role("option", name="shop Namespace", selected=True).wait_for()
-        tab.check(pictures / "search")
+        tab.check("search")
         keys.press("Enter")
         tab.shows("checkout")
 
@@ -159,7 +159,7 @@ def test_a_tenant_with_the_keyboard(pods: Pods, cluster: Cluster, pictures: Path
             tab.tab_to(tab.link(name))
             keys.press("Enter")
         tab.shows(MARKUP, LOGICAL_SWITCH, "blocked")
-        tab.check(pictures / "explain")
+        tab.check("explain")
         cluster.kubectl("-n", SHOP, "delete", "pod", "stuck")
         tab.shows("does not exist")
 
@@ -170,7 +170,7 @@ def test_a_tenant_with_the_keyboard(pods: Pods, cluster: Cluster, pictures: Path
             keys.type(text)
             keys.press(key)
         tab.shows(":5432 (tcp): allowed", "allowed by NetworkPolicy shop/db-access", "It arrives from")
-        tab.check(pictures / "reply")
+        tab.check("reply")
         assert tab.page.evaluate("fetch('/api/v1/namespaces/shop/pods').then(answer => answer.status)") == 403
 
 

@@ -169,15 +169,15 @@ def time_first_view(tab: Tab, who: str, namespace: str, idle: float = 3) -> None
 
 
 def browse(api: ApiServer, folder: Path) -> None:
-    with opened(*KO) as tab:
+    with opened(*KO, pictures=folder) as tab:
         time_first_view(tab, "the cluster's owner", "team-1", VALID_FOR)  # the page has forgotten the owner's rights
         tab.shows("10,000 Pods")
-        tab.check(folder / "cluster")
+        tab.check("cluster")
         with timed("a search"):
             tab.page.get_by_role("combobox", name="Search").fill("team-42")
             tab.page.get_by_role("option", name="team-42 Namespace").click()
         tab.link("app8 to app9, dropped").click()
-        tab.check(folder / "namespace")
+        tab.check("namespace")
         with timed("a trace"):
             tab.link("Trace it").click()
             tab.shows("dropped by NetworkPolicy team-42/closed")
@@ -189,7 +189,7 @@ def browse(api: ApiServer, folder: Path) -> None:
         for link, text in (("Topology", "net-9"), ("Flows", "Decided by"), ("Addresses", "1,000 of 1,021"), ("net-3", "1,000 found")):
             tab.link(link).click()
             tab.shows(text)
-            tab.check(folder / link.lower())
+            tab.check(link.lower())
     with opened(*KO, f"--kubeconfig={api.kubeconfig_of(NOBODY)}") as tab:
         time_first_view(tab, "a tenant", "team-7")
         assert "team-1" not in tab.page.content()
