@@ -9,12 +9,13 @@ from ipaddress import ip_address
 import pytest
 
 from ovnloom.agent.announce import advertisement
+from ovnloom.agent.fragments import CHK_LB_HAIRPIN_REPLY
 from ovnloom.sdk.names import HAIRPIN_IPS
 from tests.agent.conftest import a_node, bed
 from tests.agent.node import sh, wait
 from tests.functional.gateway.live import PORT
 from tests.functional.nat.test_ways import Site, address, exchange, outside, seen, site
-from tests.functional.probes import SILENCE
+from tests.functional.probes import PATIENCE, SILENCE
 from tests.plugins.underlay.objects import manifest
 
 __all__ = ["a_node", "bed", "site"]
@@ -58,25 +59,33 @@ async def test_announcements_update_mac_bindings_and_add_none(blue: Site) -> Non
     assert set(bindings(blue)) == set(gateway)
 
 
+async def first_reply(site: Site, vip: str, seconds: float) -> str:
+    """Returns the reply to a hairpin request of which OVN has learned nothing yet, while the switch has a cached flow for replies."""
+    node = site.live.bed.node
+    site.senders["web"].clear()
+    await exchange(await site.flow("web", vip, 53), seconds)
+    for protocol in ("udp", "udp6"):
+        node.run("ovs-ofctl", "del-flows", f"unix:{node.home}/br-int.mgmt", f"table={CHK_LB_HAIRPIN_REPLY},{protocol}")
+    await site.live.settled()
+    with site.live.busy_switch():
+        for sender in site.senders["web"]:
+            site.servers["web"].sendto(b"another reply", sender)
+        await asyncio.sleep(SILENCE)
+        return await exchange(await site.flow("web", vip, 53), seconds)
+
+
 async def test_a_pod_gets_its_first_reply_from_itself(blue: Site) -> None:
-    """The switch has cached flows for replies before OVN learns to recognize them. Replies to a VIP show first-hairpin-reply."""
+    """With a VIP as the source, it shows the limitation first-hairpin-reply."""
     ports = [{"protocol": "UDP", "port": 53, "targetPort": PORT}]
     await blue.live.apply(manifest("SwitchLBRule", "web", vip=",".join(VIPS), endpoints=list(WEB), ports=ports))
 
-    async def first_reply(vip: str, source: str, **patience: float) -> str:
-        flow = await blue.flow("web", vip, 53)
-        with blue.live.busy_switch():
-            blue.servers["web"].sendto(b"unasked", (source if ":" in source else f"::ffff:{source}", flow.getsockname()[1] ^ 1))
-            await asyncio.sleep(SILENCE)
-            return await exchange(flow, **patience)
-
     for vip, source in zip(VIPS, HAIRPIN_IPS.values(), strict=True):
-        assert await first_reply(vip, source) == f"web {source}"
+        assert await first_reply(blue, vip, PATIENCE) == f"web {source}"
 
     nbctl = blue.live.ovn.ovn.nbctl
     for balancer in nbctl("--bare", "--columns=_uuid", "list", "Load_Balancer").split():
         nbctl("remove", "Load_Balancer", balancer, "options", "hairpin_snat_ip")  # as with hairpinFromVip
     await blue.live.settled()
-    assert not await first_reply(VIPS[0], VIPS[0], seconds=SILENCE)
+    assert not await first_reply(blue, VIPS[0], SILENCE)
     await blue.live.settled()
     assert await blue.ask("web", VIPS[:1], 53) == seen("web", VIPS[:1])
