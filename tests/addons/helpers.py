@@ -11,9 +11,8 @@ from textwrap import dedent
 import yaml
 
 from ovnloom.sandbox import install
-from ovnloom.sandbox.command import CommandFailed
 from tests.conventions import repository
-from tests.e2e.cluster import AGNHOST, PORT, Cluster, Json, Pod, curl, pod_spec
+from tests.e2e.cluster import AGNHOST, PORT, Cluster, Json, pod_spec
 
 
 def example(page: str, mark: str) -> str:
@@ -50,16 +49,3 @@ def server(namespace: str, name: str, node: str, subnet: str = "") -> Json:
     """A Pod that answers ``/clientip``, and has no probe."""
     notes = {"ovn.kubernetes.io/logical_switch": subnet} if subnet else {}
     return pod_spec(namespace, name, node=node, image=AGNHOST, command=("/agnhost", "netexec", f"--http-port={PORT}"), notes=notes)
-
-
-def client_of(answer: str) -> str:
-    """The address in an answer to ``/clientip``."""
-    return answer.strip().rpartition(":")[0].strip("[]")
-
-
-def reaches(cluster: Cluster, pod: Pod, address: str, port: int = PORT, path: str = "hostname") -> bool:
-    try:
-        cluster.inside(pod, *curl(address, port, path, seconds=3))
-    except CommandFailed:
-        return False
-    return True

@@ -16,8 +16,8 @@ import yaml
 
 from ovnloom.sandbox import addons, container, install
 from ovnloom.sandbox.command import CommandFailed, run
-from tests.addons.helpers import client_of, example, reaches, server, upgrade
-from tests.e2e.cluster import AGNHOST, PORT, SYSTEM, Cluster, Json, curl, pod_spec
+from tests.addons.helpers import example, server, upgrade
+from tests.e2e.cluster import AGNHOST, PORT, SYSTEM, Cluster, Json, Pod, curl, pod_spec
 from tests.e2e.interfaces import neighbours
 
 pytestmark = pytest.mark.e2e
@@ -80,6 +80,16 @@ def policy(namespace: str, pod: str, direction: str, peer: str) -> Json:
     return {"apiVersion": "networking.k8s.io/v1", "kind": "NetworkPolicy", "metadata": {"name": pod, "namespace": namespace}, "spec": spec}
 
 
+def reaches(cluster: Cluster, client: Pod, address: str) -> None:
+    """Waits for Cilium, which gives no signal, then demands that connections arrive from the client's address."""
+    cluster.first_answer(client, curl(address, PORT, seconds=3))
+    assert cluster.source(client, address) in client.addresses.values()
+
+
+def is_kept_from(cluster: Cluster, client: Pod, address: str) -> bool:
+    return cluster.is_blocked(client, curl(address, PORT, seconds=3))
+
+
 class TestChained:
     @pytest.fixture(scope="class", autouse=True)
     def chained(self, cluster: Cluster, chart: Path) -> Iterator[None]:
@@ -103,15 +113,16 @@ class TestChained:
         spec = {"selector": {"pod": "web"}, "ports": [{"port": PORT}], "ipFamilyPolicy": "RequireDualStack"}
         cluster.create({"apiVersion": "v1", "kind": "Service", "metadata": {"name": "web", "namespace": namespace}, "spec": spec})
         addresses = [*web.addresses.values(), *cluster.get("service", "web", namespace)["spec"]["clusterIPs"]]
+        cluster.settle(namespace)
         for address in addresses:
             for pod in (friend, *others):
-                cluster.eventually(partial(reaches, cluster, pod, address), f"answer to {pod.name} at {address}", 20)
-            assert client_of(cluster.inside(friend, *curl(address, PORT, "clientip"))) in friend.addresses.values()
+                reaches(cluster, pod, address)
         cluster.create(policy(namespace, "web", "Ingress", "friend"))
+        cluster.eventually(partial(is_kept_from, cluster, others[0], addresses[0]), "Cilium's policy", 30)
         for address in addresses:
             for pod in others:
-                cluster.eventually(lambda pod=pod, address=address: not reaches(cluster, pod, address), f"isolation from {pod.name}", 30)  # type: ignore[misc]
-            assert reaches(cluster, friend, address)
+                assert is_kept_from(cluster, pod, address)
+            assert cluster.hostname(friend, address) == "web"
         assert namespace.replace("-", ".") not in cluster.northbound("list", "ACL"), "OVN has no part in it"
 
     def test_probes_pass_and_egress_rules_hold_on_the_kernels_datapath(self, cluster: Cluster, namespace: str) -> None:
@@ -122,11 +133,11 @@ class TestChained:
         probed = pod_spec(namespace, "web", node="node2", image=AGNHOST)
         others = server(namespace, "friend", "node2"), server(namespace, "stranger", "node1")
         web, friend, stranger = cluster.run_pods(namespace, probed, *others)
-        cluster.eventually(partial(reaches, cluster, friend, web.addresses["4"]), "an answer to the friend")
-        assert not reaches(cluster, stranger, web.addresses["4"])
-        cluster.eventually(partial(reaches, cluster, web, stranger.addresses["4"]), "an answer of the stranger")
-        assert not reaches(cluster, friend, stranger.addresses["4"])
-        assert not reaches(cluster, friend, web.addresses["6"]), "the manual says that IPv6 does not work"
+        reaches(cluster, friend, web.addresses["4"])
+        assert is_kept_from(cluster, stranger, web.addresses["4"])
+        reaches(cluster, web, stranger.addresses["4"])
+        assert is_kept_from(cluster, friend, stranger.addresses["4"])
+        assert is_kept_from(cluster, friend, web.addresses["6"]), "the manual says that IPv6 does not work"
 
     def test_our_agent_leaves_ciliums_file_alone(self, cluster: Cluster) -> None:
         before = cluster.on("node2", "cat", "/etc/cni/net.d/05-cilium.conflist")

@@ -11,8 +11,8 @@ import yaml
 
 from ovnloom.sandbox import datacentre
 from ovnloom.sandbox.plan import GATEWAY, OUTSIDE
-from tests.addons.helpers import applied, custom, example, reaches, server, upgrade
-from tests.e2e.cluster import AGNHOST, Cluster, Json, Pod, pod_spec, subnet_spec
+from tests.addons.helpers import applied, custom, example, server, upgrade
+from tests.e2e.cluster import AGNHOST, Cluster, Json, curl, pod_spec, subnet_spec
 
 pytestmark = pytest.mark.e2e
 CACHE = {"4": "169.254.20.10", "6": "fd00::a"}
@@ -70,10 +70,6 @@ def caches(cluster: Cluster, namespace: str) -> Iterator[None]:
     cluster.eventually(lambda: CACHE["4"] not in cluster.northbound("list", "ACL"), "end of the ACLs")
 
 
-def answers(cluster: Cluster, pod: Pod, expected: str, *question: str) -> bool:
-    return cluster.inside(pod, "dig", "+short", "+time=2", "+tries=1", *question).strip().strip('"') == expected
-
-
 def test_isolated_pods_of_every_kind_of_subnet_ask_their_own_node(cluster: Cluster, namespace: str, caches: None) -> None:
     blocks, plan = "172.28.10.0/24,fd00:172:28:10::/64", cluster.plan
     outside = {"gateway": datacentre.addresses(plan, 10, GATEWAY), "excludeIps": datacentre.addresses(plan, 10, OUTSIDE).split(",")}
@@ -88,13 +84,16 @@ def test_isolated_pods_of_every_kind_of_subnet_ask_their_own_node(cluster: Clust
     with applied(cluster, *networks):
         cluster.wait("condition=Ready", "provider-network/dns", "subnet/central", "subnet/desks")
         pods = cluster.run_pods(namespace, *(server(namespace, f"{subnet}-{node}", node, subnet) for node, subnet in places))
-        health = partial(reaches, cluster, pods[0], CACHE["4"], 8080, "health")
-        cluster.eventually(health, "answer at another port of the cache", 30)
+        health = partial(curl, CACHE["4"], 8080, "health")
+        for node in plan.nodes:
+            cluster.first_answer(node, health(seconds=2))  # CoreDNS has started
+        cluster.settle()
+        cluster.answers(pods[0], health())
         cluster.create({"apiVersion": "networking.k8s.io/v1", "kind": "NetworkPolicy", **deny})
-        cluster.eventually(lambda: not health(), "isolation", 30)
+        cluster.settle()
+        assert cluster.is_blocked(pods[0], health(seconds=2))
         api = cluster.get("service", "kubernetes", "default")["spec"]["clusterIP"]
         for pod, address, transport in product(pods, CACHE.values(), ("+notcp", "+tcp")):
-            own_node = partial(answers, cluster, pod, pod.node, transport, f"@{address}", "node.test", "TXT")
-            cluster.eventually(own_node, f"answer of {pod.node} to {pod.name} at {address} {transport}", 20)
+            assert cluster.dig(pod, transport, f"@{address}", "node.test", "TXT") == [f'"{pod.node}"']
         for pod in pods:
-            assert answers(cluster, pod, api, f"@{CACHE['4']}", "kubernetes.default.svc.cluster.local")
+            assert cluster.dig(pod, f"@{CACHE['4']}", "kubernetes.default.svc.cluster.local") == [api]

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import re
 import tempfile
-from collections.abc import Callable, Iterator
+from collections.abc import Iterator
 from functools import partial
 from pathlib import Path
 
@@ -12,9 +12,9 @@ import pytest
 
 from ovnloom.sandbox import addons, datacentre
 from ovnloom.sandbox.command import run
-from ovnloom.sandbox.plan import OUTSIDE, in_vlan, management, number_of
+from ovnloom.sandbox.plan import OUTSIDE, bracketed, in_vlan, management, number_of
 from ovnloom.sdk.names import EXTERNAL_SUBNET, LOAD_BALANCER_CLASS
-from tests.addons.helpers import applied, client_of, custom, example, reaches, server
+from tests.addons.helpers import applied, custom, example, server
 from tests.e2e.cluster import PORT, Cluster, Json, curl, subnet_spec
 from tests.functional.speaker.routers import Bird, remove, root
 
@@ -53,28 +53,26 @@ def expose(cluster: Cluster, namespace: str, pod: str, policy: str, **spec: obje
     name = f"{pod}-{policy.lower()}"
     cluster.create(service(namespace, name, pod, {}, externalTrafficPolicy=policy, **spec))
     cluster.eventually(lambda: bool(ingress(cluster, namespace, name)), f"address of {name}", 60)
+    cluster.settle(namespace)
     return ingress(cluster, namespace, name)
 
 
-def seen_from(cluster: Cluster, host: Callable[..., str], address: str) -> str:
-    """The client's address as the Pod sees it, once *host* gets an answer at *address*."""
-    request = curl(address, 80, "clientip", seconds=3)
-    cluster.eventually(lambda: bool(host(*request)), f"answer at {address}", 40)
-    return client_of(host(*request))
-
-
-def on_host(cluster: Cluster, host: str, *words: str) -> str:
-    return run(datacentre.on_host(cluster.plan, host, *words), timeout=60)
+def seen_from(cluster: Cluster, host: str, address: str) -> str:
+    """Returns the source that the Pod sees in each connection, from the first one on that MetalLB lets *host* open."""
+    first = cluster.first_answer(host, curl(address, 80, "clientip", seconds=3))
+    source = cluster.source(host, address, 80)
+    assert first.startswith(f"{bracketed(source)}:")
+    return source
 
 
 def test_l2_on_the_network_of_the_nodes(cluster: Cluster, namespace: str) -> None:
     _, neighbour = cluster.run_pods(namespace, server(namespace, "web", "node2"), server(namespace, "neighbour", "node1"))
     with applied(cluster, example(PAGE, "name: nodes")):
         local, everywhere = (expose(cluster, namespace, "web", policy) for policy in ("Local", "Cluster"))
-        assert [seen_from(cluster, cluster.outside, address) for address in local] == ["172.31.0.253", "fd00:172:31::253"]
-        assert len([seen_from(cluster, cluster.outside, address) for address in everywhere]) == 2
+        assert [seen_from(cluster, "out", address) for address in local] == ["172.31.0.253", "fd00:172:31::253"]
+        assert len([seen_from(cluster, "out", address) for address in everywhere]) == 2
         for address in (*local, *everywhere):
-            assert client_of(cluster.inside(neighbour, *curl(address, 80, "clientip"))) in neighbour.addresses.values()
+            assert cluster.source(neighbour, address, 80) in neighbour.addresses.values()
         cluster.delete("service", "--all", namespace=namespace)
     cluster.eventually(lambda: "172.31.0.20" not in cluster.northbound("lb-list"), "end of the addresses in OVN", 30)
 
@@ -100,8 +98,8 @@ def test_bgp(cluster: Cluster, namespace: str, router: Bird) -> None:
         [local], [everywhere] = (expose(cluster, namespace, "web", policy, ipFamilyPolicy="SingleStack") for policy in ("Local", "Cluster"))
         cluster.eventually(partial(has_next_hops, local, "node2"), "route by the Pod's node", 60)
         cluster.eventually(partial(has_next_hops, everywhere, *cluster.plan.nodes), "routes by all nodes", 60)
-        assert seen_from(cluster, cluster.outside, local) == management(OUTSIDE)
-        assert seen_from(cluster, cluster.outside, everywhere) != management(OUTSIDE)
+        assert seen_from(cluster, "out", local) == management(OUTSIDE)
+        assert seen_from(cluster, "out", everywhere) != management(OUTSIDE)
         cluster.delete("service", "--all", namespace=namespace)
         cluster.eventually(partial(has_next_hops, local), "end of the route", 30)
 
@@ -123,7 +121,7 @@ def wire(cluster: Cluster) -> Iterator[None]:
 
 
 def test_l2_in_a_subnet_on_a_vlan(cluster: Cluster, namespace: str, wire: None) -> None:
-    host, clients = partial(on_host, cluster, "untagged"), ["172.28.0.253", "fd00:172:28::253"]
+    host, clients = "untagged", ["172.28.0.253", "fd00:172:28::253"]
     with applied(cluster, example(PAGE, "enableExternalLBAddress")):
         cluster.wait("condition=Ready", "subnet/wire")
         pods = [server(namespace, "wired", "node2", "wire"), server(namespace, "overlay", "node2")]
@@ -137,7 +135,7 @@ def test_l2_in_a_subnet_on_a_vlan(cluster: Cluster, namespace: str, wire: None) 
         annotations = cluster.get("service", "wired-local", namespace)["metadata"]["annotations"]
         assert annotations["ovn.kubernetes.io/service_external_ip_from_subnet"] == "wire"
         for address in (*wired, *everywhere):
-            cluster.eventually(partial(reaches, cluster, neighbour, address, 80), f"answer to a Pod on the VLAN at {address}", 15)
+            assert cluster.hostname(neighbour, address, 80) == "wired"
         cluster.delete("service,pod", "--all", namespace=namespace)
 
 
@@ -160,8 +158,9 @@ def test_each_service_has_one_load_balancer(cluster: Cluster, namespace: str, wi
             cluster.eventually(lambda: all(ingress(cluster, namespace, name) for name in ("ours", "theirs")), "addresses", 60)
             versions = [obj["metadata"]["resourceVersion"] for obj in cluster.all("service", namespace)]
             [ours], [theirs] = (ingress(cluster, namespace, name) for name in ("ours", "theirs"))
-            assert seen_from(cluster, partial(on_host, cluster, "vlan20"), ours) == in_vlan(20, OUTSIDE)
-            assert seen_from(cluster, cluster.outside, theirs)
+            cluster.settle(namespace)
+            assert cluster.source("vlan20", ours, 80) == in_vlan(20, OUTSIDE)
+            assert seen_from(cluster, "out", theirs)
             assert [obj["metadata"]["resourceVersion"] for obj in cluster.all("service", namespace)] == versions
         finally:
             cluster.delete("service", "--all", namespace=namespace)

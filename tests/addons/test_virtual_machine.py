@@ -30,7 +30,7 @@ from ovnloom.sandbox.paths import Cache, key_of
 from ovnloom.sdk.names import ANNOTATION, IP_ADDRESS, LOGICAL_SWITCH, MACHINE_PODS, NETWORKS
 from tests.addons.helpers import applied, custom
 from tests.e2e.api import Json
-from tests.e2e.cluster import AGNHOST, SYSTEM, Cluster, Pod, ping, pod_spec, subnet_spec
+from tests.e2e.cluster import AGNHOST, SYSTEM, Cluster, Pod, pod_spec, subnet_spec
 from tests.e2e.interfaces import NAMESPACE, hot_plug, neighbours, plug
 from tests.functional.kubevirt import crds, qemu
 from tests.functional.kubevirt.cluster import Cluster as TwoNodes
@@ -155,13 +155,14 @@ class Machine:
         """Checks that the machine has a port for each interface and no other, and that *client* reaches it by all. Returns them."""
         names = {self.port: "eth0"} | {self.port_in(network): kubevirt.pod_interface(network) for network in self.networks}
         self.cluster.eventually(lambda: self.addresses().keys() == names.keys(), f"IP objects {', '.join(names)} and no others")
+        self.cluster.settle()
         links = {link["ifname"]: link for link in json.loads(self.cluster.inside(self.pod, "ip", "-json", "address"))}
         for port, (ips, mac) in (addresses := self.addresses()).items():
             link = links[names[port]]
             assert ({one["local"] for one in link["addr_info"] if one["scope"] == "global"}, link["address"]) == (set(ips), mac)
             assert len(ips) == len(self.cluster.families)
             for ip in ips:
-                self.cluster.inside(client, *ping(ip))
+                self.cluster.pings(client, ip)
         return addresses
 
     def _instance_spec(self) -> Json:
@@ -470,6 +471,8 @@ def test_a_machine_that_kubevirt_does_not_run_has_the_port_of_a_vip(cluster: Clu
                 cluster.on(node, "ip", "-n", name, "-batch", "-", stdin="\n".join(commands))
                 vsctl(cluster, node, "add-port", "br-int", name, "--", "set", "Interface", name, f"external_ids:iface-id={port}")
                 stack.callback(vsctl, cluster, node, "del-port", name)
+                vsctl(cluster, node, "--timeout=60", "wait-until", "Interface", name, "external_ids:ovn-installed=true")
+                cluster.settle()
                 for ip in ips.values():
-                    cluster.inside(client, *ping(ip))
+                    cluster.pings(client, ip)
     wait_until_nothing_is_left(cluster, port, {port: Addresses(tuple(ips.values()), status["mac"])})

@@ -253,7 +253,7 @@ class Cluster:
 
     def pings(self, client: Client, address: str, *options: str) -> str:
         """Fails the test if one ping is lost. Returns what ping printed."""
-        return "".join(self._datagrams(client, ("ping", "-n", "-c", "1", "-W", "10", *options, address)))
+        return "".join(self._datagrams(client, ping(address, *options)))
 
     def pings_all(self, client: Client, addresses: Sequence[str]) -> None:
         self._datagrams(client, ("sh", "-c", 'for address; do ping -n -c 1 -W 10 "$address" || exit; done', "sh", *addresses))
@@ -288,6 +288,17 @@ class Cluster:
         """Runs *request*, which should give up soon, several times at once. Returns whether all fail."""
         script = f'command -v "$1" >/dev/null || exit; for _ in $(seq {IN_A_ROW}); do "$@" >/dev/null 2>&1 && echo passed & done; wait'
         return not self._run_at(client, "sh", "-c", script, "sh", *request)
+
+    def first_answer(self, client: Client, request: Sequence[str]) -> str:
+        """Waits until *request* succeeds, where no signal exists: in a failover, or for another project. Demand the next ones then."""
+        answers: list[str] = []
+
+        def is_answered() -> bool:
+            answers.append(self._run_at(client, *request))
+            return True
+
+        self.eventually(is_answered, f"a first answer to {client}: {' '.join(request)}")
+        return answers[0]
 
     def _run_at(self, client: Client, *argv: str) -> str:
         if isinstance(client, Pod):
@@ -404,6 +415,6 @@ def curl(address: str, port: int, path: str = "", *, seconds: int = 20) -> tuple
     return ("curl", "-sS", "-g", "--fail", "-m", str(seconds), url(address, port, path))
 
 
-def ping(address: str, *options: str, seconds: int = 60) -> tuple[str, ...]:
-    """Asks until there is an answer, at most for so many *seconds*. That is no verdict on a path: see ``Cluster.pings``."""
-    return ("ping", "-n", "-c", "1", "-i", "0.2", "-w", str(seconds), *options, address)
+def ping(address: str, *options: str, seconds: int = 10) -> tuple[str, ...]:
+    """The words of a single ping that fails without a reply within so many *seconds*."""
+    return ("ping", "-n", "-c", "1", "-W", str(seconds), *options, address)

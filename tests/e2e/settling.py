@@ -28,12 +28,17 @@ def settle(cluster: Cluster, *namespaces: str) -> None:
     with ThreadPoolExecutor(2 * len(cluster.plan.nodes)) as pool:
         list(pool.map(partial(_sync, cluster, AGENT_PORT), cluster.plan.nodes))
         _sync_controller(cluster)  # it reacts to its own writes, and to those of the agents
-        cluster.eventually(partial(_flows_are_installed, cluster), "the flows of all nodes")
+        wait_for_flows(cluster)
         jobs = [pool.submit(_revalidate, cluster, node) for node in cluster.plan.nodes]
         if namespaces:
             jobs += [pool.submit(_sync_kube_proxy, cluster, node) for node in cluster.plan.nodes]
         for job in jobs:
             job.result()
+
+
+def wait_for_flows(cluster: Cluster) -> None:
+    """Waits until every node has the flows for the northbound database. Earlier releases have no other signal."""
+    cluster.eventually(partial(_flows_are_installed, cluster), "the flows of all nodes")
 
 
 def _sync_controller(cluster: Cluster) -> None:

@@ -8,7 +8,7 @@ from ovnloom.core.kube.names import ANNOTATION
 from ovnloom.plugins.nat.model import NODE_GATEWAY_LABEL
 from ovnloom.sandbox import datacentre
 from ovnloom.sandbox.command import run
-from tests.e2e.cluster import AGNHOST, Cluster, namespace_spec, pod_spec, subnet_spec
+from tests.e2e.cluster import AGNHOST, Cluster, namespace_spec, ping, pod_spec, subnet_spec
 from tests.e2e.test_outside import GATEWAY, HOST, custom
 from tests.thorough import on_demand
 
@@ -43,8 +43,8 @@ def test_each_gateway_can_carry_all_traffic(cluster: Cluster) -> None:
             return tuple(node for node in NODES if cluster.get("ovn-eips", node).get("status", {}).get("ready"))
 
         cluster.eventually(lambda: ready() == nodes, f"just {nodes} as ready gateways")
-        pings = f"for _ in $(seq 8); do ping -c 1 -W 1 {TARGET} >/dev/null || exit; done; echo all"
-        cluster.eventually(lambda: cluster.inside(client, "sh", "-c", pings).strip() == "all", f"answers through {nodes}")
+        cluster.settle()
+        cluster.answers(client, ping(TARGET), times=8)
 
     cluster.kubectl("label", "node", "node1", f"{ANNOTATION}external-gw=true")
     try:

@@ -14,7 +14,7 @@ from pathlib import Path
 import pytest
 
 from ovnloom.sandbox.cluster import ko_argv
-from tests.e2e.cluster import PORT, SYSTEM, TOOLS, Cluster, Pod, namespace_spec, ping, pod_spec
+from tests.e2e.cluster import PORT, SYSTEM, TOOLS, Cluster, Pod, namespace_spec, pod_spec
 from tests.thorough import on_demand
 
 NAMESPACE = f"e2e-ko-{os.getpid()}"
@@ -95,7 +95,7 @@ def test_a_pods_packets(ko: Ko, pods: tuple[Pod, Pod]) -> None:
     assert dump.stdout and dump.stderr
     assert "tcpdump" in dump.stderr.readline()
     assert "listening on eth0" in dump.stderr.readline()
-    ko.cluster.inside(first, *ping(second.addresses["4"]))
+    ko.cluster.pings(first, second.addresses["4"])
     assert f"{first.addresses['4']} > {second.addresses['4']}: ICMP echo request" in dump.stdout.readline()
     os.killpg(dump.pid, signal.SIGINT)
     _, said = dump.communicate(timeout=60)
@@ -219,7 +219,7 @@ def test_reload_replaces_every_pod(ko: Ko, pods: tuple[Pod, Pod]) -> None:
         cluster.pings(pods[0], address)
 
     def flows_are_shown() -> bool:
-        cluster.inside(pods[0], *ping(address))
+        cluster.pings(pods[0], address)
         return f"{NAMESPACE}/p0 -> {NAMESPACE}/p1" in ko.run("flows", "-n", NAMESPACE).stdout
 
     cluster.eventually(flows_are_shown, "flows from the new agents")

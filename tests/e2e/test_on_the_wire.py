@@ -18,15 +18,15 @@ import pytest
 
 from ovnloom.sandbox import datacentre, network
 from ovnloom.sandbox.cluster import ko_argv
-from ovnloom.sandbox.command import CommandFailed, run
+from ovnloom.sandbox.command import run
 from ovnloom.sandbox.images import SUITE
-from ovnloom.sandbox.plan import GATEWAY, OUTSIDE, VLANS, bracketed
+from ovnloom.sandbox.plan import GATEWAY, OUTSIDE, VLANS
 from ovnloom.sandbox.ready import TooLate
 from tests.e2e.cluster import AGNHOST, PORT, TOOLS, Cluster, Json, Pod, curl, namespace_spec, ping, pod_spec, subnet_spec
 from tests.e2e.interfaces import NAMESPACE, definition, plug
 from tests.e2e.multus import multus
 from tests.e2e.stream import Stream
-from tests.e2e.test_rates import annotate, notes
+from tests.e2e.test_rates import UNLIMITED, annotate, between, mbits, notes
 from tests.e2e.test_tenants import FRAMES
 from tests.e2e.test_underlay import addresses as addresses_of_device
 from tests.e2e.test_underlay import custom
@@ -96,20 +96,19 @@ class Site:
         usual = {"vlan": name, "gateway": ",".join(self.addresses(host, GATEWAY)), "excludeIps": self.addresses(host)}
         return subnet_spec(name, blocks, **usual | spec)
 
-    def answer(self, client: Place, server: Place, address: str) -> str:
-        """What a Pod says about a request, or a host to a ping. Empty if there is no answer."""
-        try:
-            return self.run(client, *(curl(address, PORT, "clientip", seconds=2) if isinstance(server, Pod) else ping(address, seconds=2)))
-        except CommandFailed:
-            return ""
-
     def reaches(self, client: Place, server: Place) -> None:
+        self.cluster.settle()
         for address in self.addresses(server):
-            self.until(partial(self.answer, client, server, address), bool, f"an answer of {address} to {client}")
+            if isinstance(server, Pod):
+                assert self.cluster.hostname(client, address) == server.name
+            else:
+                self.cluster.pings(client, address)
 
     def is_kept_from(self, client: Place, server: Place) -> None:
+        self.cluster.settle()
         for address in self.addresses(server):
-            self.until(partial(self.answer, client, server, address), lambda answer: not answer, f"silence of {address} to {client}")
+            request = curl(address, PORT, seconds=2) if isinstance(server, Pod) else ping(address, seconds=2)
+            assert self.cluster.is_blocked(client, request), f"{client} reaches {address}"
 
     def until(self, look: Callable[[], str], is_right: Callable[[str], bool], what: str) -> str:
         seen = [""]
@@ -210,11 +209,12 @@ def test_a_service(site: Site, pods: Pods) -> None:
     spec = {"type": "NodePort", "ipFamilyPolicy": "PreferDualStack", "selector": {"pod": "printer"}, "ports": ports}
     site.create(namespaced("v1", "Service", "print", **spec))
     service = site.cluster.get("service", "print", NAMESPACE)["spec"]
+    site.cluster.settle(NAMESPACE)
     for family, address in zip(site.cluster.families, service["clusterIPs"], strict=True):
         for client in (pods.desk, pods.printer, pods.till):
-            site.says(partial(site.run, client, *curl(address, 80, "hostname", seconds=2)), "printer")
-        node_port = curl(site.cluster.node_address("node1", family), service["ports"][0]["nodePort"], "hostname", seconds=2)
-        site.says(partial(site.run, SHOP_HOST, *node_port), "printer")
+            assert site.cluster.hostname(client, address, 80) == "printer"
+        node = site.cluster.node_address("node1", family)
+        assert site.cluster.hostname(SHOP_HOST, node, service["ports"][0]["nodePort"]) == "printer"
 
 
 def test_a_network_policy(site: Site, pods: Pods) -> None:
@@ -250,15 +250,12 @@ def test_rates(site: Site) -> None:
     rates = notes(logical_switch=OFFICE, egress_rate="10", egress_burst="1", ingress_rate="20", ingress_burst="2")
     server = site.start(pod_spec(NAMESPACE, "slow", node="node2", image=AGNHOST, command=("iperf3", "--server"), notes=rates))
 
-    def mbits(*options: str) -> str:
-        report = json.loads(site.run(OFFICE_HOST, "iperf3", "--json", "--time=3", *options, "--client", site.addresses(server)[0]))
-        return str(report["end"].get("sum_received", {}).get("bits_per_second", 0) / 1e6)
-
-    site.until(mbits, lambda rate: 12 < float(rate) < 24, "20 Mbit/s to the Pod")
-    site.until(partial(mbits, "-R"), lambda rate: 3 < float(rate) < 12, "10 Mbit/s from the Pod")
+    measure = partial(mbits, site.cluster, OFFICE_HOST, site.addresses(server)[0])
+    between(site.cluster, 12, 20, measure)
+    between(site.cluster, 3, 10, partial(measure, "-R"))
     annotate(site.cluster, "pod", "slow", NAMESPACE, egress_rate=None, ingress_rate=None)
-    for options in ((), ("-R",)):
-        site.until(partial(mbits, *options), lambda rate: float(rate) > 30, "end of the limit")
+    between(site.cluster, 30, UNLIMITED, measure)
+    between(site.cluster, 30, UNLIMITED, partial(measure, "-R"))
 
 
 def test_a_mirror(site: Site) -> None:
@@ -280,7 +277,7 @@ def test_a_fixed_address_moves_with_its_pod(site: Site) -> None:
         pod = site.start(web("fixed", OFFICE, node, ip_address=",".join(fixed), mac_address=mac))
         assert site.addresses(pod) == fixed
         for address in fixed:
-            assert site.answer(OFFICE_HOST, pod, address)
+            site.cluster.answers(OFFICE_HOST, curl(address, PORT, seconds=2))  # too soon for its neighbour cache to expire
             assert mac in site.run(OFFICE_HOST, "ip", "neighbour", "show", address)
         site.cluster.delete("pod", "fixed", namespace=NAMESPACE)
 
@@ -293,8 +290,9 @@ def test_a_second_interface(site: Site, pods: Pods) -> None:
     plug(site.cluster, pod, "net1", "shop")
     annotations = site.cluster.get("pod", "two", NAMESPACE)["metadata"]["annotations"]
     assert (annotations[f"{prefix}vlan_id"], annotations[f"{prefix}provider_network"]) == ("20", NETWORK)
+    site.cluster.settle()
     for address in annotations[f"{prefix}ip_address"].split(","):
-        site.says(partial(site.answer, SHOP_HOST, pod, address), "253")
+        assert site.cluster.source(SHOP_HOST, address) in site.addresses(SHOP_HOST)
     site.reaches(pods.overlay, pod)
 
 
@@ -384,8 +382,8 @@ def test_a_pod_with_a_mac_only_gets_a_lease_from_the_wire(site: Site, tmp_path: 
     )
     site.run(client, "udhcpc", "-i", "net1", "-f", "-q", "-n", "-T", "1", "-t", "20", "-s", "/tmp/s")
     assert f"inet {leased}/24" in site.run(client, "ip", "address", "show", "net1")
-    site.run(SHOP_HOST, *ping(leased, seconds=10))
-    site.run(client, "ping", "-c", "1", host)
+    site.cluster.pings(SHOP_HOST, leased)
+    site.cluster.pings(client, host)
     assert mac in site.run(SHOP_HOST, "ip", "neighbour", "show", leased)
 
 
@@ -408,9 +406,10 @@ def test_a_pod_waits_while_a_host_has_its_address(site: Site, family: str) -> No
 
 def sees(site: Site, server: Pod, client: Pod, *, itself: bool) -> None:
     """Whether requests of *client* come with its own address."""
+    site.cluster.settle()
     for family in server.addresses.keys() & client.addresses.keys():
-        address, own = server.addresses[family], f"{bracketed(client.addresses[family])}:"
-        site.until(partial(site.answer, client, server, address), lambda seen, own=own: bool(seen) and seen.startswith(own) == itself, own)
+        source = site.cluster.source(client, server.addresses[family])
+        assert (source == client.addresses[family]) == itself, source
 
 
 @contextmanager
@@ -461,7 +460,7 @@ def test_a_logical_gateway(site: Site, pods: Pods) -> None:
     sees(site, routed, pods.overlay, itself=True)
     sees(site, pods.overlay, routed, itself=True)
     with site.host_has(SHOP_HOST, "172.28.99.253/24"):
-        site.says(partial(site.answer, SHOP_HOST, routed, routed.addresses["4"]), "172.28.99.253:")
+        assert site.cluster.source(SHOP_HOST, routed.addresses["4"]) == "172.28.99.253"
 
 
 # Nodes and their NICs
@@ -547,12 +546,13 @@ def test_exchanged_names(site: Site) -> None:
         site.patch("pn", SPARE, exchangeLinkName=exchanged)
         site.says(partial(site.ko, "vsctl", "node3", "list-ports", bridge), f"{nic}\n", "patch-localnet")
         site.says(partial(cluster.on, "node3", "ip", "address", "show", bridge), f"{address}/24")
-        site.run(LOBBY_HOST, *ping(address, seconds=SECONDS))
         site.reaches(LOBBY_HOST, pod)
+        cluster.pings(LOBBY_HOST, address)
     site.patch("pn", SPARE, nodeSelector=only("none"))
     has_no_bridge(site, "node3")
     site.says(partial(cluster.on, "node3", "ip", "-d", "address", "show", "eth3"), f"{address}/24", "veth")
-    site.run(LOBBY_HOST, *ping(address, seconds=SECONDS))
+    cluster.settle()
+    cluster.pings(LOBBY_HOST, address)
 
 
 def test_a_connection_to_the_api_server_survives_takeover_and_return(site: Site) -> None:

@@ -11,7 +11,6 @@ import subprocess
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass
-from functools import partial
 from pathlib import Path
 
 import pytest
@@ -20,7 +19,7 @@ from ovnloom.core.kube.names import ANNOTATION
 from ovnloom.sandbox import datacentre, install
 from ovnloom.sandbox.command import run
 from ovnloom.sdk.names import ALLOW_ANY_SENDER
-from tests.e2e.cluster import SYSTEM, TOOLS, Cluster, Json, Pod, curl, namespace_spec, pod_spec, subnet_spec
+from tests.e2e.cluster import SYSTEM, TOOLS, Client, Cluster, Json, Pod, curl, namespace_spec, pod_spec, subnet_spec
 from tests.e2e.power import power_off, power_on
 from tests.e2e.stream import Stream
 from tests.e2e.test_restart import PROBE, replace_pods
@@ -49,25 +48,33 @@ class Scene:
     behind_snat: Pod
 
     def check(self) -> None:
-        """The host sees each Pod at its external address."""
-        for vpc in VPCS:
-            for family in self.cluster.families:
-                self.cluster.eventually(partial(self.leaves, vpc, family), f"IPv{family} out of {vpc}")
+        """Waits for the signals, then demands that every connection works."""
+        self.cluster.settle()
+        self._demand()
+
+    def check_without_signal(self) -> None:
+        """Waits for the first reply on each path, then demands the same. A dead node and earlier releases serve no ``/sync``."""
+        for client, request, allowed in self._paths(seconds=2):
+            assert self.cluster.first_answer(client, request).strip() in allowed
+        self._demand()
+
+    def _demand(self) -> None:
+        for client, request, allowed in self._paths(seconds=20):
+            assert self.answers(client, request) <= allowed
+
+    def _paths(self, seconds: int) -> Iterator[tuple[Client, tuple[str, ...], set[str]]]:
+        """Yields each client with its request and the right answers. The host answers with the source that it sees."""
         for family in self.cluster.families:
-            self.cluster.eventually(partial(self.snat_and_dnat_work, family), f"SNAT and DNAT with IPv{family}")
+            to_host = curl(f"{OUTSIDE[family]}{HOST}", WEB_PORT, seconds=seconds)
+            for vpc in VPCS:
+                yield self.pods[vpc], to_host, {f"{OUTSIDE[family]}{number}" for number in SEEN_AS[vpc]}
+            eip = f"{OUTSIDE[family]}{SHARED_EIP}"
+            yield self.behind_snat, to_host, {eip}
+            yield "vlan10", ("timeout", str(seconds), "bash", "-c", f": </dev/tcp/{eip}/80"), {""}
 
-    def snat_and_dnat_work(self, family: str) -> bool:
-        eip = f"{OUTSIDE[family]}{SHARED_EIP}"
-        connect = f"import socket; socket.create_connection(('{eip}', 80), 2)"
-        run(datacentre.on_host(self.cluster.plan, "vlan10", "python3", "-c", connect))
-        return self.cluster.inside(self.behind_snat, *curl(f"{OUTSIDE[family]}{HOST}", WEB_PORT, seconds=2)).strip() == eip
-
-    def leaves(self, vpc: str, family: str) -> bool:
-        return self.sources_seen(vpc, family) <= {f"{OUTSIDE[family]}{number}" for number in SEEN_AS[vpc]}
-
-    def sources_seen(self, vpc: str, family: str) -> set[str]:
-        request = " ".join(f"'{word}'" for word in curl(f"{OUTSIDE[family]}{HOST}", WEB_PORT, seconds=1))
-        return set(self.cluster.inside(self.pods[vpc], "sh", "-ec", f"for _ in $(seq 8); do {request}; echo; done").split())
+    def answers(self, client: Client, request: tuple[str, ...]) -> set[str]:
+        """Opens enough connections to meet each replica."""
+        return {answer.strip() for answer in self.cluster.answers(client, request, times=8)}
 
     @contextmanager
     def connections(self, record: Record, name: str, vpcs: tuple[str, ...] = (OVN, NAT)) -> Iterator[None]:
@@ -172,7 +179,7 @@ def scene(cluster: Cluster) -> Iterator[Scene]:
             scene = Scene(cluster, {vpc: cluster.run_pods(vpc, spec)[0] for vpc, spec in specs.items()}, second)
             cluster.create(*gateways)
             scene.wait_for_replicas()
-            scene.check()
+            scene.check_without_signal()
             yield scene
         finally:
             server.kill()
@@ -197,7 +204,7 @@ def test_the_node_of_the_active_gateway_loses_its_power(scene: Scene, record: Re
         with scene.connections(record, f"gateways: {node} dies"):
             power_off(scene.cluster.plan, node)
             try:
-                scene.check()
+                scene.check_without_signal()
             finally:
                 power_on(scene.cluster.plan, node)
             scene.cluster.steady()
@@ -212,23 +219,21 @@ def test_without_snat_replies_come_back_by_either_replica(scene: Scene) -> None:
         patch = {"spec": {"policies": [{"snat": snat, "subnets": [f"{EGRESS}-pods"]}]}}
         cluster.kubectl("-n", EGRESS, "patch", "vpc-egress-gateways", "out", "--type=merge", "-p", json.dumps(patch))
 
-    def keeps_its_address(family: str) -> bool:
-        return scene.sources_seen(EGRESS, family) == {f"{INSIDE[family]}{POD}"}
-
     set_snat(False)
     try:
-        for replica in cluster.all(
-            "pod", EGRESS, "-lapp=vpc-egress-gateway"
-        ):  # connections leave by both, and all replies come by this one
+        cluster.wait("condition=Ready", "vpc-egress-gateways/out", namespace=EGRESS)
+        cluster.settle()
+        for replica in cluster.all("pod", EGRESS, "-lapp=vpc-egress-gateway"):  # connections leave by both, and replies come by this one
             next_hops = replica["metadata"]["annotations"]["net1.ovnloom.ovn.kubernetes.io/ip_address"].split(",")
             for family, next_hop in zip(cluster.families, next_hops, strict=True):
                 run(datacentre.on_host(cluster.plan, "vlan10", "ip", "route", "replace", f"{INSIDE[family]}{POD}", "via", next_hop))
-                cluster.eventually(partial(keeps_its_address, family), f"IPv{family} replies by {next_hop}")
-                assert keeps_its_address(family) and keeps_its_address(family), "not by luck"
+                sources = scene.answers(scene.pods[EGRESS], curl(f"{OUTSIDE[family]}{HOST}", WEB_PORT))
+                assert sources == {f"{INSIDE[family]}{POD}"}
     finally:
         set_snat(True)
         for family in cluster.families:
             run(datacentre.on_host(cluster.plan, "vlan10", "ip", "route", "del", f"{INSIDE[family]}{POD}"), check=False)
+    scene.wait_for_replicas()
     scene.check()
 
 

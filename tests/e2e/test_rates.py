@@ -7,20 +7,20 @@ import json
 import re
 import subprocess
 import sys
-from collections import Counter
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 
 from ovnloom.plugins.qos.kernel import is_supported
-from ovnloom.sandbox.cluster import kubectl_argv
 from ovnloom.sandbox.plan import OUTSIDE, management, management6
-from tests.e2e.cluster import AGNHOST, SYSTEM, TOOLS, Cluster, Pod, ping, pod_spec, subnet_spec
+from tests.e2e.cluster import AGNHOST, IN_A_ROW, TOOLS, Client, Cluster, pod_spec, subnet_spec
 from tests.e2e.stream import Stream
 from tests.thorough import on_demand
 
 P = "ovn.kubernetes.io/"
 SERVER = ("iperf3", "--server")
 SINK_PORT = 9103
+MEASUREMENTS = 3
+UNLIMITED = float("inf")
 # outside the cluster: receives until the sender ends, then closes the connection
 SINK = """
 import socket, sys
@@ -52,25 +52,23 @@ def annotate(cluster: Cluster, kind: str, name: str, namespace: str = "", **said
     cluster.kubectl(*(("-n", namespace) if namespace else ()), "annotate", "--overwrite", kind, name, *words)
 
 
-def mbits(cluster: Cluster, client: Pod, address: str, *options: str) -> float:
-    """What arrives of TCP in 3 s, in Mbit/s; with ``-R`` the client receives."""
-
-    def measured() -> bool:
-        told = json.loads(cluster.inside(client, "iperf3", "--json", "--time=3", *options, "--client", address, timeout=60))
-        found.append(told["end"]["sum_received"]["bits_per_second"] / 1e6 if "sum_received" in told["end"] else 0.0)
-        return found[-1] > 0
-
-    found: list[float] = []
-    cluster.eventually(measured, "an answer of iperf3")
-    return found[-1]
+def mbits(cluster: Cluster, client: Client, address: str, *options: str) -> float:
+    """Measures what arrives of TCP in 3 s, in Mbit/s; with ``-R`` the client receives. 0 while the server is between two runs."""
+    [printed] = cluster.answers(client, ("sh", "-c", 'iperf3 --json --time=3 "$@"; true', "sh", *options, "--client", address), times=1)
+    report = json.loads(printed)
+    return float(report["end"].get("sum_received", {}).get("bits_per_second", 0)) / 1e6
 
 
 def between(cluster: Cluster, least: float, limit: float, measure: Callable[[], float]) -> None:
-    """Returns when there was a measure of more than *least*, and not above *limit*, the burst and a little more.
-
-    A change takes a moment to reach the switch, and a busy machine sends less.
-    """
-    cluster.eventually(lambda: least < measure() < limit * 1.2, f"{least} to {limit} Mbit/s")
+    """Fails if any measurement exceeds *limit* and the burst. A busy machine sends less, so only one has to exceed *least*."""
+    cluster.settle()
+    rates = []
+    for _ in range(MEASUREMENTS):
+        rates.append(measure())
+        assert rates[-1] < limit * 1.2, f"{rates[-1]} Mbit/s pass a limit of {limit}"
+        if rates[-1] > least:
+            return
+    raise AssertionError(f"no more than {least} Mbit/s pass: {rates}")
 
 
 @on_demand
@@ -88,7 +86,8 @@ def test_a_pod_sends_and_receives_no_faster_than_it_may(cluster: Cluster, namesp
     between(cluster, 1, 5, lambda: mbits(cluster, client, address))
     between(cluster, 5, 10, lambda: mbits(cluster, client, address, "-R"))
     annotate(cluster, "pod", "client", namespace, egress_rate=None, ingress_rate=None)
-    cluster.eventually(lambda: mbits(cluster, client, address) > 50 < mbits(cluster, client, address, "-R"), "no limit any more")
+    between(cluster, 50, UNLIMITED, lambda: mbits(cluster, client, address))
+    between(cluster, 50, UNLIMITED, lambda: mbits(cluster, client, address, "-R"))
 
 
 @on_demand
@@ -122,7 +121,7 @@ def test_a_gateway_limits_what_leaves_by_it(cluster: Cluster, namespace: str, ow
         assert sink.stdout and sink.stdout.readline() == "ready\n"
         try:
             with annotated_node(cluster, "node1", egress_rate="10", egress_burst="1"):
-                cluster.eventually(lambda: sent() > 30, "more than the limit of the gateway on standby")
+                between(cluster, 30, UNLIMITED, sent)
             with annotated_node(cluster, "node2", egress_rate="10", egress_burst="1"):
                 between(cluster, 1, 10, sent)
         finally:
@@ -145,7 +144,8 @@ def test_packets_are_late_or_the_author_hears_why_not(cluster: Cluster, namespac
         pod_spec(namespace, "far", node=cluster.plan.nodes[0], image=AGNHOST, notes=notes(latency="200")),
     )
     if asyncio.run(is_supported("netem")):
-        times = re.findall(r"time=([0-9.]+)", cluster.inside(near, *ping(far.addresses[cluster.families[0]])))
+        cluster.settle()
+        times = re.findall(r"time=([0-9.]+)", cluster.pings(near, far.addresses[cluster.families[0]]))
         assert min(map(float, times)) > 200
     else:
         said = cluster.warning(namespace, "far", "NotSupported")
@@ -159,28 +159,18 @@ def test_each_packet_of_a_mirrored_pod_is_seen_once_on_its_node(cluster: Cluster
         pod_spec(namespace, "other", node=cluster.plan.nodes[0], image=AGNHOST),
     )
     annotate(cluster, "pod", "watched", namespace, mirror="true")
-    [agent] = cluster.all("pod", SYSTEM, "-l", "app=kube-ovn-cni", f"--field-selector=spec.nodeName={watched.node}")
-    run = ("exec", agent["metadata"]["name"], "-c", "cni-server", "--")
-    cluster.eventually(lambda: "mirror0" in cluster.kubectl("-n", SYSTEM, *run, "ip", "-br", "link", "show", "up"), "the device mirror0")
-    here, there = watched.addresses[cluster.families[0]], other.addresses[cluster.families[0]]
-    echo = {"4": "icmp", "6": "(ip6[40] = 128 or ip6[40] = 129)"}[cluster.families[0]]
+    cluster.settle()
+    family = cluster.families[0]
+    here, there = watched.addresses[family], other.addresses[family]
+    echo = {"4": "icmp", "6": "(ip6[40] = 128 or ip6[40] = 129)"}[family]
+    packets = 4 * IN_A_ROW  # one copy too many would take the place of one of the last
+    tcpdump = ("tcpdump", "-Z", "root", "--immediate-mode", "-ltnn", "-i", "mirror0", "-c", str(packets), f"{echo} and host {there}")
+    capture = Stream(cluster.on_argv(watched.node, "timeout", "60", *tcpdump))
+    capture.wait_for("listening")
 
-    def copies(pings: int) -> Counter[tuple[str, str, str]]:
-        """Sender, receiver and the rest of the line, of as many packets as so many *pings* from either side make."""
-        words = ("tcpdump", "-Z", "root", "-ltnn", "-i", "mirror0", "-c", str(4 * pings), f"{echo} and host {there}")
-        capture = Stream(kubectl_argv(cluster.plan, "-n", SYSTEM, *run, "timeout", "20", *words))
-        while "listening" not in (line := capture.next_line()):
-            assert line, "tcpdump has ended"
-        for asking, asked in ((other, here), (watched, there)):
-            cluster.inside(asking, "ping", "-n", "-i", "0.2", "-c", str(pings), asked)
-        lines = (line.split(maxsplit=4) for line in capture.end().splitlines() if "echo re" in line)
-        return Counter((sender, receiver.rstrip(":"), rest) for _, sender, _, receiver, rest in lines)
+    cluster.pings(other, here)
+    cluster.pings(watched, there)
 
-    cluster.eventually(lambda: len(copies(1)) == 4, "the request and the answer of both sides, each once")
-
-    def each_once() -> bool:
-        """One copy too many would take the place of one of the last packets."""
-        found = copies(3)
-        return len(found) == 12 and {(sender, receiver) for sender, receiver, _ in found} == {(here, there), (there, here)}
-
-    cluster.eventually(each_once, "every packet once")  # tcpdump may write its closing words into the last line
+    copies = re.findall(r"(\S+) > (\S+): (.*echo re.*)", capture.end())
+    assert len(set(copies)) == packets, copies
+    assert {(sender, receiver) for sender, receiver, _ in copies} == {(here, there), (there, here)}

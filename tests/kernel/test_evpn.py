@@ -11,6 +11,7 @@ import pytest
 
 from ovnloom.sdk.names import FRR_CONFIG
 from tests.functional.egressgateway.test_frr import BGP, template_of
+from tests.functional.probes import in_a_row
 from tests.packaging.box import PATH, SCRIPTS, Box, wait_for
 from tests.packaging.conftest import product_root
 from tests.plugins.vpc.objects import manifest
@@ -91,7 +92,8 @@ def test_traffic_leaves_by_the_evpn_and_by_nothing_else(tmp_path: Path) -> None:
         with (tmp_path / "log").open("wb") as log:
             script = subprocess.Popen(replica.words(("bash", "/tmp/start-frr.sh", "1016")), stdout=log, stderr=log, env={"PATH": PATH})
         router.shell(f"set -e; {ROUTER}")
-        wait_for(lambda: ping(IN_EVPN))
+        wait_for(lambda: ping(IN_EVPN))  # FRR gives no signal
+        in_a_row(lambda: ping(IN_EVPN))
         arrived = router.shell(ARRIVED)
         assert not ping(OUTSIDE) and router.shell(ARRIVED) == arrived
         assert "unreachable default" in replica.run("ip", "-6", "route", "show", "vrf", "vrf-vpn")

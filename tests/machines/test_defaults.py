@@ -6,6 +6,7 @@ import json
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from functools import partial
+from itertools import permutations
 
 import pytest
 
@@ -14,9 +15,9 @@ from ovnloom.sandbox import datacentre, install, machines, teardown
 from ovnloom.sandbox.command import run
 from ovnloom.sandbox.paths import CHECKOUT
 from ovnloom.sandbox.plan import OUTSIDE
-from tests.addons.helpers import applied, client_of, custom, reaches, server
+from tests.addons.helpers import applied, custom, server
 from tests.conventions.repository import blocks
-from tests.e2e.cluster import PORT, SYSTEM, TOOLS, Cluster, Pod, curl, namespace_spec, ping, pod_spec
+from tests.e2e.cluster import PORT, SYSTEM, TOOLS, Cluster, Pod, curl, namespace_spec, pod_of, pod_spec
 from tests.e2e.stream import Stream
 from tests.e2e.test_restart import PING, PROBE, REPLY, pings
 
@@ -67,9 +68,20 @@ def rolled_out(cluster: Cluster) -> None:
     cluster.eventually(lambda: len(cluster.all("pod", SYSTEM, "-l", "app=ovs")) == len(cluster.plan.nodes), "the end of the old ovs-ovn")
 
 
-def pods_talk(cluster: Cluster) -> None:
+def pods_talk_after_a_boot(cluster: Cluster) -> None:
+    """For a while the API server still has the status of before, so the first connection is the signal."""
     install.wait_pods(cluster.plan)
     cluster.eventually(lambda: not install.check_pods(cluster.plan), "Pods that talk")  # type: ignore[func-returns-value]
+    pods_talk(cluster)
+
+
+def pods_talk(cluster: Cluster) -> None:
+    install.wait_pods(cluster.plan)
+    cluster.settle()
+    pods = [pod_of(pod) for pod in cluster.all("pod", "default", "--selector=app=a")]
+    for client, target in permutations(pods, 2):
+        for address in target.addresses.values():
+            assert cluster.hostname(client, address) == target.name
 
 
 def test_the_hosts_are_debian_as_it_comes_and_nothing_was_restarted(cluster: Cluster) -> None:
@@ -87,23 +99,26 @@ def test_services_dns_and_the_outside_with_strict_reverse_path_filters(cluster: 
     for node in cluster.plan.nodes:  # the kernel takes the higher of `all` and the device's own, and 2 is loose
         cluster.on(node, "sh", "-c", "echo 1 | tee /proc/sys/net/ipv4/conf/*/rp_filter")
     pod = cluster.pod("default", "a2")
-    cluster.eventually(partial(reaches, cluster, pod, "a.default.svc.cluster.local.", 80), "a Service by its name")
+    cluster.settle()
+    cluster.answers(pod, curl("a.default.svc.cluster.local.", 80))
     with cluster.web_outside(PORT):
         for family in cluster.families:
             node, outside = cluster.node_address(WORKER, family), cluster.plan.management(OUTSIDE)[family == "6"]
-            assert cluster.inside(pod, *curl(outside, PORT)) == node
-            assert cluster.outside(*curl(node, NODE_PORT, "hostname")).startswith("a")
-            cluster.inside(pod, *ping(cluster.pod("default", "a1").addresses[family], "-s", "5000"))
+            assert cluster.answer(pod, curl(outside, PORT)) == node
+            assert set(cluster.answers("out", curl(node, NODE_PORT, "hostname"))) <= {"a1", "a2"}
+            cluster.pings(pod, cluster.pod("default", "a1").addresses[family], "-s", "5000")
 
 
 def test_a_network_policy(cluster: Cluster, namespace: str) -> None:
     [web] = cluster.run_pods(namespace, server(namespace, "web", WORKER))
     client, address = cluster.pod("default", "a1"), web.addresses["4"]
-    cluster.eventually(lambda: client_of(cluster.inside(client, *curl(address, PORT, "clientip"))) == client.addresses["4"], "an answer")
+    cluster.settle()
+    assert cluster.source(client, address) == client.addresses["4"]
     meta = {"name": "closed", "namespace": namespace}
     cluster.create({"apiVersion": "networking.k8s.io/v1", "kind": "NetworkPolicy", "metadata": meta, "spec": {"podSelector": {}}})
-    cluster.eventually(lambda: not reaches(cluster, client, address), "isolation")
-    assert cluster.on(WORKER, *curl(address, PORT, "hostname")) == "web"
+    cluster.settle()
+    assert cluster.is_blocked(client, curl(address, PORT, seconds=5))
+    assert cluster.hostname(WORKER, address) == "web"
 
 
 @pytest.mark.parametrize("how", ["deletion", "rollout"])
@@ -157,14 +172,14 @@ def test_an_orderly_reboot(cluster: Cluster, node: str) -> None:
     before, boot = cluster.pod("default", name), cluster.get("node", node)["status"]["nodeInfo"]["bootID"]
     machines.guest_of(cluster.plan, node).reboot()
     cluster.eventually(lambda: cluster.get("node", node)["status"]["nodeInfo"]["bootID"] != boot, "the kubelet")
-    pods_talk(cluster)
+    pods_talk_after_a_boot(cluster)
     assert cluster.pod("default", name).addresses == before.addresses
 
 
 def test_a_node_comes_back_with_an_empty_disk(cluster: Cluster) -> None:
     teardown.down_node(cluster.plan, WORKER)
     sandbox.boot_node(cluster.plan, WORKER)
-    pods_talk(cluster)
+    pods_talk_after_a_boot(cluster)
 
 
 def test_vxlan(cluster: Cluster) -> None:

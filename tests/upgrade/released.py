@@ -19,7 +19,8 @@ from ovnloom.sandbox.container import Machine
 from ovnloom.sandbox.paths import CHECKOUT, Cache, default_cache
 from ovnloom.sandbox.plan import Options, make_plan
 from ovnloom.sandbox.progress import Board
-from tests.e2e.cluster import SYSTEM, TOOLS, Cluster, ping, pod_spec
+from tests.e2e import settling
+from tests.e2e.cluster import SYSTEM, TOOLS, Cluster, pod_spec
 
 UPGRADE = ("upgrade", install.RELEASE, str(install.CHART), "--reset-then-reuse-values", "--set=global.images.kubeovn.tag=dev")
 
@@ -75,6 +76,7 @@ def check_after(cluster: Cluster, verb: str) -> None:
     """Old Pods talk, a new one has a network, and the status is clean."""
     install.check_pods(cluster.plan)
     [new] = cluster.run_pods("default", pod_spec("default", f"after-{verb}", node="node2", image=TOOLS, command=("sleep", "infinity")))
-    cluster.inside(new, *ping(cluster.pod("default", "a1").addresses["4"]))
+    settling.wait_for_flows(cluster)
+    cluster.pings(new, cluster.pod("default", "a1").addresses["4"])
     status = ("-n", SYSTEM, "exec", "deployment/kube-ovn-controller", "--", "ovnloom", "status")
     cluster.eventually(lambda: "Nothing is wrong." in cluster.kubectl(*status), "a status without problems")

@@ -91,9 +91,9 @@ def test_node_by_node_and_back(cluster: Cluster) -> None:
     with Traffic(cluster, paths_between(cluster, [pods["node1"], pods["node3"]])).running():
         set_migrated(cluster, "node2", True)
         pods["node2"] = start_pod(cluster, "node2")
-        Traffic(cluster, paths_between(cluster, [*pods.values()])).await_paths()
+        Traffic(cluster, paths_between(cluster, [*pods.values()])).check_paths()
         set_migrated(cluster, "node3", False)  # its running Pod keeps our network
         assert "Nothing is wrong." in run(ko("status"))
     pods["node3"] = start_pod(cluster, "node3")
     assert pods["node3"].addresses["4"].startswith(FORMER)
-    Traffic(cluster, paths_between(cluster, [*pods.values()])).await_paths()
+    Traffic(cluster, paths_between(cluster, [*pods.values()])).check_paths()

@@ -196,7 +196,8 @@ def migrate(cluster: Cluster, verb: str, *words: str) -> str:
 
 def check_new_pod(cluster: Cluster) -> None:
     [new] = cluster.run_pods("shop", pod_spec("shop", f"new-{uuid4().hex[:4]}", node="node2", image=TOOLS, command=("sleep", "infinity")))
-    cluster.inside(new, *ping(PODS["client"][2]))
+    cluster.first_answer(new, ping(PODS["client"][2], seconds=1))  # the network may be Kube-OVN's
+    cluster.pings(new, PODS["client"][2])
     cluster.delete("pod", new.name, namespace="shop")
 
 

@@ -66,7 +66,10 @@ def switch_to(scene: Scene, tag: str, *helm: str, connected: tuple[str, ...] = (
         install.wait_rollout(cluster.plan)
         cluster.eventually(all_have_it, f"gateways with the image {tag}", 300)
         scene.wait_for_replicas()
-        scene.check()
+        if tag == "dev":
+            scene.check()
+        else:
+            scene.check_without_signal()
     check_after(cluster, helm[0])
 
 

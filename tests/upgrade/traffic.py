@@ -11,7 +11,7 @@ from functools import partial
 from typing import NamedTuple
 
 from ovnloom.sandbox.command import run
-from tests.e2e.cluster import Cluster, Json, Pod
+from tests.e2e.cluster import IN_A_ROW, Cluster, Json, Pod
 from tests.e2e.stream import Stream
 from tests.e2e.test_restart import PROBE, pings
 
@@ -59,19 +59,22 @@ class Traffic:
     forbidden: Mapping[str, tuple[Pod, Pod]] = field(default_factory=dict)
     figures: Json = field(default_factory=dict)
 
-    def await_paths(self) -> None:
-        """Returns when each path takes a new connection."""
+    def check_paths(self) -> None:
+        """Waits for a first connection on each path, because other networks and earlier releases give no signal. Then all must work."""
 
-        def connects(path: Path) -> bool:
-            return run(path.source("python3", "-c", f"import socket; socket.create_connection({path.address, path.port}, 2)")) == ""
+        def connects(path: Path, times: int, seconds: int) -> bool:
+            script = f"import socket\nfor _ in range({times}): socket.create_connection({path.address, path.port}, {seconds}).close()"
+            return run(path.source("python3", "-c", script)) == ""
 
         for name, path in self.paths.items():
-            self.cluster.eventually(partial(connects, path), name)
+            self.cluster.eventually(partial(connects, path, times=1, seconds=2), name)
+        for name, path in self.paths.items():
+            assert connects(path, times=IN_A_ROW, seconds=20), name
 
     @contextmanager
     def running(self, *, may_stall: Container[str] = ()) -> Iterator[None]:
         """Fails if a connection breaks, a forbidden packet arrives, or a ping never resumes on a path that is not in *may_stall*."""
-        self.await_paths()
+        self.check_paths()
         streams: dict[tuple[str, str], Stream] = {}
         try:
             for name, (sender, receiver) in self.forbidden.items():
@@ -84,7 +87,7 @@ class Traffic:
                 if path.pings:
                     streams[name, "ping"] = Stream(path.source("sh", "-c", PING, path.address))
             yield
-            self.await_paths()
+            self.check_paths()
         finally:
             self.figures = {}
             for (name, kind), stream in reversed(streams.items()):
