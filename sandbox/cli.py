@@ -265,7 +265,7 @@ def test(
 ) -> None:
     """Linters and tests; builds and boots what the kind needs. Further arguments go to pytest.
 
-    `test full [PART …]` runs parts of the full tier: by default those that have not passed on this commit.
+    `test full [PART …]` runs parts of the full tier: by default those that `./loom parts` shows as missing. See docs/testing.md.
     """
     words = [word for word in context.args if word != "--no-install"]
     install = len(words) == len(context.args)
@@ -283,7 +283,7 @@ def test(
 def run_parts(names: list[str], *, install: bool) -> bool:
     """Runs parts of the full tier, and returns whether all passed. One that cannot run does not stop the others."""
     if unknown := [name for name in names if name not in parts.BY_NAME]:
-        raise BadPlan(f"no part {unknown[0]!r}: {', '.join(parts.BY_NAME)}")
+        raise BadPlan(f"no part {unknown[0]!r}; choose from {', '.join(parts.BY_NAME)}")
     plan, failed = plan_of(FULL_TIER_NAME), []
     for name in names or results.missing(plan.cache, list(parts.BY_NAME), results.clean_commit()):
         try:
@@ -322,7 +322,7 @@ def parts_command(names: Annotated[bool, typer.Option("--names", help="Only prin
         return
     Board().console.print(results.table(cache, every, commit))
     if not commit:
-        raise BadPlan("results belong to a commit, and the checkout has uncommitted changes")
+        raise BadPlan("results belong to a commit, and the checkout has uncommitted changes or untracked files")
     if missing := results.missing(cache, every, commit):
         print(f"missing on {commit[:8]}: ./loom test full {' '.join(missing)}")
         raise typer.Exit(1)
