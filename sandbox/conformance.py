@@ -20,7 +20,7 @@ from ovnloom.sandbox.container import Machine
 from ovnloom.sandbox.paths import key_of
 from ovnloom.sandbox.plan import Plan
 from ovnloom.sandbox.progress import Board
-from ovnloom.sandbox.specs import Choice
+from ovnloom.sandbox.specs import KNOWN_FAILURES, Choice
 
 EXTERNAL_IPS = "203.0.113.250,2001:db8::cb00:71fa"  # those of the suite's Services; the owner of a cluster has to allow them
 BAD = frozenset({"failed", "panicked", "timedout", "aborted", "interrupted"})
@@ -39,6 +39,14 @@ class Spec:
     @property
     def bad(self) -> bool:
         return self.state in BAD
+
+    @property
+    def as_expected(self) -> bool:
+        """Says whether it has not failed or, if it is a known failure, has failed as stated."""
+        for name, message in KNOWN_FAILURES.items():
+            if name in self.name:
+                return self.bad and message in self.reason
+        return not self.bad
 
 
 def parse_report(text: str) -> list[Spec]:
@@ -83,7 +91,7 @@ def table(specs: Iterable[Spec]) -> Table:
 
 
 def run(plan: Plan, board: Board, choice: Choice, procs: int) -> bool:
-    """Runs the specs of *choice*, *procs* at once; prints the table; returns whether all passed.
+    """Runs the specs of *choice*, *procs* at once; prints the table; returns whether all ended as expected.
 
     Results stay among the cache's logs, where they outlast the cluster.
     Raises ``CommandFailed`` when the suite did not get as far as a report.
@@ -124,7 +132,9 @@ def run(plan: Plan, board: Board, choice: Choice, procs: int) -> bool:
     board.say(f"results: {folder}/results.json, log: {log}")
     if not specs:
         board.say("no spec matches")
-    return code == 0 and bool(specs) and not any(spec.bad for spec in specs)
+    is_complete = not any(suite.get("SpecialSuiteFailureReasons") for suite in json.loads(report.read_text()))
+    code_is_explained = code == 0 or any(spec.bad for spec in specs)
+    return bool(specs) and is_complete and code_is_explained and all(spec.as_expected for spec in specs)
 
 
 def bring_suite(plan: Plan, board: Board) -> None:
@@ -146,5 +156,9 @@ def bring_suite(plan: Plan, board: Board) -> None:
 def show(board: Board, specs: list[Spec]) -> None:
     board.console.print(table(specs))
     for spec in specs:
-        if spec.bad or spec.state == "skipped":
+        if spec.bad and spec.as_expected:
+            board.say(f"known failure (docs/limitations.md): {spec.group} {spec.name}")
+        elif spec.state == "passed" and not spec.as_expected:
+            board.say(f"passed, although sandbox/specs.py lists it as a known failure: {spec.group} {spec.name}")
+        elif spec.bad or spec.state == "skipped":
             board.say(f"{spec.state}: {spec.group} {spec.name}\n    {spec.reason}")

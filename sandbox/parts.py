@@ -74,7 +74,8 @@ PARTS = (
     *split(Part("pairs", PATHS, cluster=CONTAINERS), triples_0="triples-0", triples_1="triples-1", triples_2="triples-2"),
     Part("alerts", ALERTS, cluster=CONTAINERS),
     Part("gateways", (*WIRE, *OUTAGES), cluster=CONTAINERS),
-    Part("specs", how="specs", cluster=CONTAINERS, choice=specs.WITHOUT_POLICIES),
+    Part("specs", how="specs", cluster=CONTAINERS, choice=specs.THE_REST),
+    Part("specs-serial", how="specs", cluster=CONTAINERS, choice=specs.SERIAL),
     Part("specs-policies", how="specs", cluster=CONTAINERS, choice=specs.POLICIES),
     Part("upgrade-0.3", FROM_RELEASE, variables={"OVNLOOM_UPGRADE_FROM": "ba2bcd44"}),
     Part("upgrade-0.2", FROM_RELEASE, variables={"OVNLOOM_UPGRADE_FROM": "fa7d3277"}),
@@ -123,7 +124,8 @@ def _start(plan: Plan, board: Board, *, install: bool) -> None:
 
 def _run_tests(run: Run, plan: Plan, part: Part, *, install: bool) -> None:
     if part.choice:
-        run.phase(part.name, partial(conformance.run, plan, run.board, part.choice, SPECS_AT_ONCE))
+        at_once = 1 if part.choice == specs.SERIAL else SPECS_AT_ONCE
+        run.phase(part.name, partial(conformance.run, plan, run.board, part.choice, at_once))
     elif part.how == "guest":
         run.phase(part.name, partial(checks.run_in_guests, run, *part.arguments, install=install))
     elif part.how == "cluster phases":

@@ -30,9 +30,14 @@ IMPOSSIBLE = {
     r"set TCP CLOSE_WAIT timeout": "it looks for a pod's connection to another node on the pod's own, but that goes by the tunnel",
     r"PerformanceDNS": "it makes thousands of Services, for a figure",
 }
+AFFINITY_TIMEOUT = "should have session affinity timeout work for service with type clusterIP"
+# They run, and have to fail with this message. Each has a row in docs/limitations.md.
+KNOWN_FAILURES = {AFFINITY_TIMEOUT: "Session is sticky after reaching the timeout"}
 NETWORK = Choice(r"\[sig-network\]", "|".join(IMPOSSIBLE))
 POLICIES = NETWORK._replace(focus=r"\[sig-network\] Netpol")
-WITHOUT_POLICIES = NETWORK._replace(skip=f"{NETWORK.skip}|{POLICIES.focus}")
+# The first two fail when other specs keep the machine busy. The third waits for 22 minutes.
+SERIAL = Choice(f"should run iperf2|invalid conntrack state bug|{AFFINITY_TIMEOUT}")
+THE_REST = NETWORK._replace(skip=f"{NETWORK.skip}|{POLICIES.focus}|{SERIAL.focus}")
 # One representative test per area.
 CI = (
     "externalTrafficPolicy=Local for type=NodePort",

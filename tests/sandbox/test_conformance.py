@@ -10,6 +10,7 @@ import pytest
 from rich.console import Console
 
 from ovnloom.sandbox.conformance import Spec, parse_report, table
+from ovnloom.sandbox.specs import AFFINITY_TIMEOUT, KNOWN_FAILURES
 
 
 def report(state: str, *, group: str = "[sig-network] DNS", text: str = "resolves", message: str = "", kind: str = "It") -> dict[str, Any]:
@@ -48,6 +49,16 @@ def test_a_failed_suite_set_up_is_shown() -> None:
 @pytest.mark.parametrize("state", ["failed", "panicked", "timedout", "aborted", "interrupted"])
 def test_every_kind_of_failure_is_bad(state: str) -> None:
     assert parsed(report(state))[0].bad
+
+
+@pytest.mark.parametrize(
+    ("state", "message", "expected"),
+    [("failed", KNOWN_FAILURES[AFFINITY_TIMEOUT], True), ("failed", "no answer", False), ("passed", "", False)],
+)
+def test_a_known_failure_has_to_fail_as_stated(state: str, message: str, expected: bool) -> None:
+    known, other = parsed(report(state, text=AFFINITY_TIMEOUT, message=message), report(state, message=message))
+    assert known.as_expected == expected
+    assert other.as_expected == (state == "passed")
 
 
 def test_the_table_counts_by_group() -> None:
