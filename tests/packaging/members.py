@@ -97,6 +97,10 @@ class Members:
     def ask(self, number: int, daemon: str, *words: str) -> str:
         return self.box.run("ovs-appctl", "-T", "30", "-t", f"/tmp/run{number}/{daemon}.ctl", *words)
 
+    def northd_status(self, number: int) -> str:
+        """Empty while it restarts, as after a readiness probe that found it not connected."""
+        return self.box.run("ovs-appctl", "-T", "30", "-t", f"/tmp/run{number}/ovn-northd.ctl", "status", check=False)
+
     def state(self, number: int) -> str:
         """What the server of member *number* says about its northbound database, as JSON."""
         select = '["_Server",{"op":"select","table":"Database","where":[["name","==","OVN_Northbound"]],"columns":["connected","leader"]}]'

@@ -128,12 +128,12 @@ def test_a_cluster_is_converted_when_all_members_are_new(box: Box, tmp_path: Pat
     replace(2, 1)
     wait_for(lambda: "until all members run this image" in members.log.read_text())
     assert versions(members, 1) == before
-    wait_for(lambda: members.ask(3, "ovn-northd", "status") == "Status: active")  # a new one could not work with the old schema
+    wait_for(lambda: members.northd_status(3) == "Status: active")  # a new one could not work with the old schema
     members.nb("--wait=sb", "sync")
     replace(3)
     wait_for(lambda: all(versions(members, n) == {NEXT} for n in (1, 2, 3)))
     assert members.switches() == ["one"]
-    wait_for(lambda: sorted(members.ask(n, "ovn-northd", "status") for n in (1, 2, 3)) == ["Status: active", *["Status: standby"] * 2])
+    wait_for(lambda: sorted(members.northd_status(n) for n in (1, 2, 3)) == ["Status: active", *["Status: standby"] * 2])
     members.nb("--wait=sb", "sync")
     colour(members, "blue")
     assert len(backups(members, 3)) == 1 and not backups(members, 1)
