@@ -142,6 +142,7 @@ def start_kubernetes(plan: Plan, node: str) -> None:
         shutil.copyfile(plan.pki / name, machine.root / "pki" / name)
     (machine.root / "etc/kubelet.json").write_text(settings.kubelet(plan, node))
     (machine.root / "etc/kube-proxy.json").write_text(settings.kube_proxy(plan, node))
+    container.launch(machine, ["env", "TZ=UTC", "ip", "-tshort", "monitor", "link", "route"], "routes")
     container.launch(machine, settings.kubelet_command(plan, node), "kubelet")
     container.launch(machine, ["kube-proxy", "--config=/etc/kube-proxy.json", "-v=2"], "kube-proxy")
 

@@ -33,7 +33,7 @@ TOOLS = "docker.io/ovnloom/ovnloom:dev"  # the product's image: it has Python an
 SYSTEM = "kube-system"
 PORT = 8080
 PATIENCE = 180.0  # seconds: the machine may be busy
-ROUTE_RELOAD = 1.0  # seconds around the change of a port in which its link changes too
+ROUTE_RELOAD = 1.0  # seconds from the start of a series of datagrams, in which a reload of routes can hit it
 IN_A_ROW = 3  # requests that all have to succeed
 SELECTORS = argparse.ArgumentParser(exit_on_error=False)
 SELECTORS.add_argument("-l", "--selector", default="")
@@ -276,12 +276,12 @@ class Cluster:
         return self.answers(client, request)
 
     def route_reloads(self) -> list[float]:
-        """Returns when switches with the userspace datapath got or lost ports, and so had the limitation tunnel-route-reload."""
+        """Returns when a link or a route changed on a node with the userspace datapath: see the limitation tunnel-route-reload."""
         moments = []
         for node in self.plan.containers:
-            log = self.on(node, "tail", "-n", "1000", "/var/log/openvswitch/ovs-vswitchd.log")
-            for stamp in re.findall(r"(?m)^(\S+?)\|.*: (?:added|deleted) interface ", log):
-                moments.append(datetime.fromisoformat(stamp).timestamp())
+            log = self.on(node, "tail", "-n", "5000", "/var/log/routes.log")
+            for stamp in re.findall(r"(?m)^\[([-\dT:.]+)\]", log):
+                moments.append(datetime.fromisoformat(f"{stamp}Z").timestamp())
         return moments
 
     def is_blocked(self, client: Client, request: Sequence[str]) -> bool:

@@ -13,7 +13,7 @@ import pytest
 from ovnloom.sandbox.command import run
 from ovnloom.sandbox.plan import OUTSIDE
 from tests.e2e.cluster import SYSTEM, Cluster
-from tests.functional.speaker.routers import Bird, remove, root
+from tests.functional.speaker.routers import Bird, need_routers, remove, root
 
 BGP = "ovn.kubernetes.io/bgp"
 
@@ -21,6 +21,7 @@ BGP = "ovn.kubernetes.io/bgp"
 @pytest.fixture(scope="module")
 def router(cluster: Cluster) -> Iterator[Bird]:
     """On the host outside, with a session to each node."""
+    need_routers()
     home, nodes = Path(tempfile.mkdtemp(prefix="speaker-", dir="/run")), cluster.plan.nodes
     made = Bird(cluster.plan.space("out"), home, root("routers"), cluster.plan.address(OUTSIDE))
     addresses = [cluster.node_address(node, cluster.families[0]) for node in nodes]

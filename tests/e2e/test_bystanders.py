@@ -2,13 +2,11 @@
 
 from __future__ import annotations
 
-import re
 import subprocess
 import time
 from collections.abc import Iterator
 from contextlib import closing, contextmanager
 from dataclasses import dataclass
-from datetime import datetime
 
 import pytest
 
@@ -16,28 +14,11 @@ from ovnloom.sdk.names import LOGICAL_SWITCH
 from tests.e2e.cluster import SYSTEM, Cluster, Json, Pod, namespace_spec, pod_spec, subnet_spec
 from tests.e2e.paths.probe import DNS_PORT
 from tests.e2e.paths.probes import MAY_BE_LOST, End, Probes, Request
-from tests.e2e.stream import Stream
 
 STEADY, IN_VPC, CHANGING = "e2e-bystanders", "e2e-bystanders-vpc", "e2e-bystanders-new"
 PORT = 7100
 INTERVAL = 0.05  # seconds
 RELOADING = 0.5  # seconds around the change of a link or a route
-MONITOR = "TZ=UTC ip -tshort monitor link route & echo started; read end; kill $!"
-
-
-@contextmanager
-def route_changes(cluster: Cluster) -> Iterator[list[float]]:
-    """Records when a link or a route of a node changes, each of which makes a userspace switch reload its routes."""
-    moments: list[float] = []
-    monitors = [Stream(cluster.on_argv(node, "sh", "-c", MONITOR)) for node in cluster.plan.containers]
-    try:
-        for monitor in monitors:
-            monitor.wait_for("started")
-        yield moments
-    finally:
-        for monitor in monitors:
-            for stamp in re.findall(r"(?m)^\[([-\dT:.]+)\]", monitor.end()):
-                moments.append(datetime.fromisoformat(f"{stamp}Z").timestamp())
 
 
 @dataclass(frozen=True, slots=True)
@@ -53,9 +34,10 @@ class Bystanders:
     @contextmanager
     def undisturbed(self) -> Iterator[None]:
         """Fails for each lost request, unless it is explained by the limitation tunnel-route-reload."""
-        with route_changes(self.cluster) as reloads, self.probes.repeating([*self.local, *self.across], INTERVAL) as sent:
+        with self.probes.repeating([*self.local, *self.across], INTERVAL) as sent:
             yield
             self.cluster.settle()
+        reloads = self.cluster.route_reloads()
         lost = []
         for request, at, failure in sent:
             is_known = request in self.across and any(abs(moment - at) < RELOADING for moment in reloads)
