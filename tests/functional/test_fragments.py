@@ -14,6 +14,7 @@ from ovnloom.plugins.acl.plugin import AclPlugin
 from ovnloom.sdk.names import IP_ADDRESS, LOGICAL_SWITCH
 from ovnloom.sdk.testing import pod
 from tests.agent.conftest import Bed, a_node, bed
+from tests.agent.node import wait
 from tests.functional.gateway.live import PORT, live_cluster
 from tests.functional.nat.test_ways import Site, address, are_unanswered, forward, outside, resolve_next_hops, site
 from tests.functional.probes import IN_A_ROW, PATIENCE
@@ -95,6 +96,30 @@ async def test_forwarded_ports(site: Site) -> None:
     assert {name: await unanswered(site, "far", outside(*place), 500) for name, place in rules.items()} == {name: [] for name in rules}
     assert not await unanswered(site, "rerouted", outside(*rules["routed"]), 500)
     assert not await unanswered(site, "routed", outside(*rules["default"]), 500)
+
+
+@pytest.mark.on_demand
+async def test_a_full_flow_cache_loses_fragments_to_a_service(bed: Bed) -> None:
+    """Shows the limitation uncached-fragments."""
+    async with live_cluster(bed) as live, AsyncExitStack() as stack:
+        site, server, vip = Site(live, stack), "10.65.0.5", "10.96.0.50"
+        await live.apply(manifest("Subnet", "pods", cidrBlock="10.65.0.0/24,fd00:65::/64"))
+        await start(site, "client", "pods", 65, 4)
+        await start(site, "server", "pods", 65, 5, PORT)
+        ports = [{"name": "echo", "protocol": "UDP", "port": PORT}]
+        await live.apply(
+            service("echo", "d", clusterIP=vip, clusterIPs=[vip], ports=ports),
+            piece(endpoint(server), of="echo", namespace="d", ports=ports),
+        )
+        assert await echoed(site, "client", vip, PORT)
+
+        bed.node.vsctl("set", "Open_vSwitch", ".", "other_config:flow-limit=0")
+        stack.callback(bed.node.vsctl, "remove", "Open_vSwitch", ".", "other_config", "flow-limit")
+        wait(lambda: "(limit 0)" in bed.node.appctl("upcall/show"), "the limit")
+        bed.node.appctl("revalidator/purge")
+        assert await echoed(site, "client", server, PORT)
+        assert await are_unanswered(await site.flow("client", vip, PORT), datagram=DATAGRAM)
+        assert not await are_unanswered(await site.flow("client", vip, PORT))
 
 
 async def test_services_and_policies(bed: Bed) -> None:
