@@ -2,11 +2,10 @@
 
 from __future__ import annotations
 
-import re
 import warnings
 from collections.abc import Sequence
-from datetime import datetime
 
+from tests.e2e.paths import switch_logs
 from tests.e2e.paths.case import Case
 from tests.e2e.paths.probes import Outcome
 from tests.e2e.paths.site import Site
@@ -30,7 +29,5 @@ def lost_in_a_race(site: Site, results: Sequence[tuple[Case, Outcome]]) -> list[
 def _failed_commits(site: Site) -> list[float]:
     moments = []
     for node in site.cluster.plan.nodes:
-        log = site.cluster.on(node, "cat", "/var/log/ovn/ovn-controller.log")
-        for stamp in re.findall(r"(?m)^(\S+?)\|.*OVNSB commit failed", log):
-            moments.append(datetime.fromisoformat(stamp).timestamp())
+        moments += [moment for moment, _ in switch_logs.lines(site, node, switch_logs.OF_CONTROLLER, switch_logs.LOST_RACE)]
     return moments

@@ -14,7 +14,7 @@ from random import Random
 import pytest
 
 from tests.e2e.cluster import Cluster
-from tests.e2e.paths import changes, flows, limitations, policies, traces, verdicts
+from tests.e2e.paths import changes, flows, limitations, policies, switch_logs, traces, verdicts
 from tests.e2e.paths.case import Case, Limitation
 from tests.e2e.paths.model import all_cases
 from tests.e2e.paths.network import Network
@@ -54,13 +54,15 @@ def cases_to_ask(site: Site) -> list[Case]:
 
 
 def meetings(site: Site, case: Case) -> set[tuple[str, ...]]:
-    """Returns each pair of values of *case* with its way in or, when there are policies, with its policy. Of a known failure, the pairs."""
-    policy, way = case.server.target.policy, values(case)[0]
-    others = [value for value in values(case) if value != policy]
-    pairs = set(combinations(others, 2))
+    """Returns what *case* covers: each pair of its values, its server's rules, and its path with its protocol or its policy.
+
+    Of a known failure only the path counts, which is its way in and its kind of client.
+    """
+    way, peer, _, protocol, *_ = values(case)
     if case.limitation:
-        return pairs
-    return {(policy if site.with_policies else way, *pair) for pair in pairs}
+        return {(way, peer)}
+    variant = case.server.target.policy if site.with_policies else protocol
+    return {*combinations(values(case), 2), (case.server.name, way), (way, peer, variant)}
 
 
 def check_paths(site: Site) -> None:
@@ -72,7 +74,7 @@ def check_paths(site: Site) -> None:
     wrong = [(cases[index], fault) for index, fault in faults.items()]
     wrong += limitations.unlike_the_manual(site, list(zip(cases, outcomes, strict=True)))
     leaks = site.leaks()
-    assert not wrong and not leaks, "\n".join([report(wrong, cases), "on the wire:", *leaks])
+    assert not wrong and not leaks, "\n".join([report(wrong, cases), "on the wire:", *leaks, *switch_logs.warnings(site, began)])
 
     results = [(case, outcome) for case, outcome in zip(cases, outcomes, strict=True) if not case.limitation]
     small = [(case, outcome) for case, outcome in results if not case.request.size]  # a trace knows no sizes

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
+from datetime import UTC, datetime
 
 from tests.e2e.cluster import IN_A_ROW
 from tests.e2e.paths import bindings, model
@@ -27,7 +28,7 @@ def judge(site: Site, cases: Sequence[Case]) -> tuple[Faults, list[Outcome]]:
         outcomes = dict(zip(chosen, ask(site, [cases[index] for index in chosen]), strict=True))
         for index, outcome in outcomes.items():
             if fault := cases[index].fault(outcome):
-                faults.setdefault(index, f"{fault} (attempt {number})")
+                faults.setdefault(index, f"{fault} (attempt {number}, {_clock(outcome)})")
     return faults, list(outcomes.values())
 
 
@@ -36,6 +37,11 @@ def ask(site: Site, cases: Sequence[Case], patience: Patience = HAS_TO_PASS, *, 
     site.neighbours.keep()
     requests = [(case.request, patience if case.passes else HAS_TO_FAIL) for case in cases]
     return site.probes.ask(requests, one_by_one=one_by_one)
+
+
+def _clock(outcome: Outcome) -> str:
+    """Returns when the request was sent, as the switches log times."""
+    return datetime.fromtimestamp(outcome.sent_at, UTC).time().isoformat("milliseconds")
 
 
 def _is_due(case: Case, attempt: int) -> bool:
@@ -58,7 +64,7 @@ def _send_first_packets(site: Site, cases: Sequence[Case]) -> Faults:
     faults = {}
     for index, (case, outcome) in zip(chosen, results, strict=True):
         if (fault := case.fault(outcome)) and case not in known:
-            faults[index] = f"{fault} (first packet)"
+            faults[index] = f"{fault} (first packet, {_clock(outcome)})"
     return faults
 
 
