@@ -13,8 +13,9 @@ from typing import Literal
 from rich.console import Console
 
 from ovnloom.sandbox import bed, build, guest_disk, host, kernel_tests
+from ovnloom.sandbox.command import MORTAL
 from ovnloom.sandbox.paths import CHECKOUT
-from ovnloom.sandbox.phases import GROUPED, SLOWEST, Run, run_pytest
+from ovnloom.sandbox.phases import GROUPED, SLOWEST, Run, environment, run_pytest
 from ovnloom.sandbox.plan import Kernel, Plan, load_plan
 from ovnloom.sandbox.progress import Board
 
@@ -32,6 +33,8 @@ WITH_PROGRAMS = "(tools or ovn or kube or node) and not e2e"
 ON_A_CLUSTER = "tests/e2e"
 OFF_THE_CLUSTER = f"--ignore={ON_A_CLUSTER}"
 UNIT_TESTS = (OFF_THE_CLUSTER, "--ignore=tests/packaging", "--ignore=tests/cni")  # to collect less; the marks choose
+# `./loom test fast` leaves out the unit tests that go over the whole repository, a whole recorded cluster or very large objects.
+NOT_FAST = ("conventions", "compat", "sandbox", "takeover", "plugins/test_limits.py", "plugins/test_linear_cost.py")
 CPUS = os.cpu_count() or 1
 LINTERS = (
     ("ruff check", ["ruff", "check", "."]),
@@ -88,9 +91,25 @@ def start_cluster(plan: Plan, board: Board, *, install: bool) -> None:
     bed.up(plan, board, install_packages=install, bare=False)
 
 
-def run_in_guests(run: Run, *arguments: str, install: bool, whole: bool = False) -> bool:
+def run_in_guest(run: Run, *arguments: str, install: bool) -> bool:
     words = [SLOWEST, *arguments]
-    return kernel_tests.run_tests(run.plan, run.board, words, kernel="debian13", install=install, whole=whole, variables=run.variables) == 0
+    return kernel_tests.run_tests(run.plan, run.board, words, kernel="debian13", install=install, variables=run.variables) == 0
+
+
+def run_guest_in_background(run: Run, builds: Future[None], log: Path) -> bool:
+    """Runs ``./loom test kernel`` once *builds* have ended. An emulated guest needs a whole processor, so it takes precedence."""
+    builds.result()
+    argv = [*MORTAL, "nice", "-n", "-5", sys.executable, "-P", "-m", "ovnloom.sandbox", "test", "kernel", "--no-install"]
+    env = {**os.environ, **environment(run.plan), **run.variables}
+    with log.open("w") as file:
+        return subprocess.run(argv, env=env, stdin=subprocess.DEVNULL, stdout=file, stderr=file, check=False).returncode == 0
+
+
+def wait_for_guest(guest: Future[bool], log: Path, board: Board) -> bool:
+    with board.live(), board.step("tests in a guest", log):
+        passed = guest.result()
+    board.say(log.read_text())
+    return passed
 
 
 def run_cluster_tests(run: Run, *arguments: str) -> None:
@@ -103,14 +122,16 @@ def run_cluster_tests(run: Run, *arguments: str) -> None:
 def run_default_tier(run: Run, *, install: bool) -> None:
     """Runs all phases. A cluster needs processors even when nobody uses it, so it comes last."""
     plan, board = run.plan, run.board
-    log = build.fresh_log(plan.cache, f"builds-{plan.name}")
-    with ThreadPoolExecutor(1) as background:  # builds often wait for the network or the disk
-        builds = background.submit(build_in_background, plan, log, install=install)
+    build_log = build.fresh_log(plan.cache, f"builds-{plan.name}")
+    guest_log = build.fresh_log(plan.cache, f"kernel-{plan.name}")
+    with ThreadPoolExecutor(1) as builder, ThreadPoolExecutor(1) as emulator:  # both leave processors idle
+        builds = builder.submit(build_in_background, plan, build_log, install=install)
+        guest = emulator.submit(run_guest_in_background, run, builds, guest_log)
         run.phase("linters", partial(lint, plan, board))
         run.tests("unit tests", "-m", MARKS["fast"], *UNIT_TESTS, processes=CPUS)
-        run.phase("rest of the builds", partial(wait_for_builds, builds, log, board))
+        run.phase("rest of the builds", partial(wait_for_builds, builds, build_log, board))
+        run.phase("rest of the kernel tests", partial(wait_for_guest, guest, guest_log, board))
     run.tests("real programs", "-m", WITH_PROGRAMS, OFF_THE_CLUSTER, processes=3 * CPUS)  # they often wait for other programs
-    run.phase("kernel datapath", partial(run_in_guests, run, install=install, whole=True))
     run.phase("cluster: start", partial(start_cluster, plan, board, install=install))
     run_cluster_tests(run, ON_A_CLUSTER)
 
@@ -118,10 +139,11 @@ def run_default_tier(run: Run, *, install: bool) -> None:
 def run_kind(plan: Plan, board: Board, kind: Kind, arguments: list[str], *, install: bool, kernel: Kernel) -> int:
     """Runs one pytest for the tests of *kind*, with *arguments*. Returns its exit code, or 1 for a linter's complaint."""
     if kind == "kernel":
-        return kernel_tests.run_tests(plan, board, arguments or [SLOWEST], kernel=kernel, install=install, whole=not arguments)
+        return kernel_tests.run_tests(plan, board, arguments or [SLOWEST], kernel=kernel, install=install)
     is_clean = lint(plan, board) if kind == "all" else True
     if kind == "fast":
-        arguments = arguments or [*UNIT_TESTS, f"--numprocesses={CPUS}", *GROUPED]
+        left_out = [f"--ignore=tests/{path}" for path in NOT_FAST]
+        arguments = arguments or [*UNIT_TESTS, *left_out, f"--numprocesses={CPUS}", *GROUPED]
     else:
         build.build_base(plan.cache, board, install=install)
         build.build_for_tests(plan.cache, board, install=install)

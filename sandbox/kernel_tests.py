@@ -1,4 +1,4 @@
-"""`./loom test kernel`: pytest inside guests without Kubernetes, against the datapath, VLANs, bonds and VRFs of Debian's kernel.
+"""`./loom test kernel`: pytest inside a guest without Kubernetes, against the datapath, VLANs, bonds and VRFs of Debian's kernel.
 
 A guest reads the cache and a copy of the checkout from the host. It has no network but two NICs that are wired to each other.
 """
@@ -12,7 +12,6 @@ import subprocess
 import sys
 import tomllib
 from collections.abc import Iterator, Mapping, Sequence
-from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack, contextmanager, suppress
 from pathlib import Path
 
@@ -34,8 +33,6 @@ MORE_TESTS = (
     "tests/functional/nat/test_first_packets.py",
     "tests/functional/flows/test_sampling.py",
 )
-# The tests of a guest run one after the other, so a second guest runs these, which take about half of the time.
-SECOND_HALF = tuple(f"tests/kernel/test_{name}.py" for name in ("evpn", "restart", "wireguard"))
 TEST_TOOLS = ("hypothesis", "pytest", "pytest-asyncio", "pytest-xdist", "rich")  # of the extra `dev`
 PASSED_ON = ("OVNLOOM_TESTS", "CI_NO_SKIP")
 NICS = {"52:54:00:00:00:05": "hubport,hubid=0", "52:54:00:00:00:06": "hubport,hubid=0"}
@@ -125,12 +122,11 @@ def run_tests(
     *,
     kernel: Kernel,
     install: bool,
-    whole: bool = False,
     variables: Mapping[str, str] | None = None,
 ) -> int:
     """Runs pytest with *arguments* in a new guest, and returns its exit code. ``TESTS`` run unless the arguments name others.
 
-    *whole*: the arguments choose no tests. Two guests then share them. *variables* are added to the environment.
+    *variables* are added to the environment.
     """
     cache = plan.cache
     prepare(cache, board, kernel, install=install)
@@ -148,33 +144,18 @@ def run_tests(
     python = ["env", "-i", "-C", str(checkout), *(f"{name}={value}" for name, value in told.items()), str(venv / "bin/python")]
     paths = TESTS + (MORE_TESTS if told.get("OVNLOOM_TESTS") == "full" else ())
     pytest = [*python, "-m", "pytest", f"--override-ini=testpaths={' '.join(paths)}", *arguments]
-    shares = {"guest": tuple(f"--ignore={path}" for path in SECOND_HALF), "guest2": SECOND_HALF} if whole else {"guest": ()}
-    with cache.lock(f"guest-of-{plan.name}"), ThreadPoolExecutor(len(shares)) as pool, ExitStack() as stack:
-        with board.step("guests with Debian's kernel"):
-            guests = [stack.enter_context(booting(plan, kernel, name)) for name in shares]
-            # While they boot, the host compiles what they will import.
+    with cache.lock(f"guest-of-{plan.name}"), ExitStack() as stack:
+        with board.step("guest with Debian's kernel"):
+            guest = stack.enter_context(booting(plan, kernel, "guest"))
+            # While it boots, the host compiles what it will import.
             copy_checkout(checkout)
             run(in_debian(cache, checkout, *python, "-m", "compileall", "-q", "."), check=False)
             run(in_debian(cache, checkout, *pytest, "--collect-only", "--override-ini=cache_dir=/tmp"), check=False)
-            for guest in guests:
-                guest.run("sh", "-euc", MOUNT, "sh", str(cache.top))
-        commands = [(*pytest, *shares[guest.name]) for guest in guests]
-        others = pool.map(run_captured, guests[1:], commands[1:])
-        codes = [run_shown(guests[0], *commands[0])]
-        for code, output in others:
-            print(output, end="")
-            codes.append(code)
-        return next(filter(None, codes), 0)
+            guest.run("sh", "-euc", MOUNT, "sh", str(cache.top))
+        return run_shown(guest, *pytest)
 
 
 def run_shown(guest: Guest, *words: str) -> int:
     """Runs *words* in *guest* with our own input and output. Returns the exit code."""
     sys.stdout.flush()
     return subprocess.run([*MORTAL, *guest.argv(*words, terminal=sys.stdin.isatty())], check=False).returncode
-
-
-def run_captured(guest: Guest, words: Sequence[str]) -> tuple[int, str]:
-    """Returns the exit code and the output."""
-    argv = [*MORTAL, *guest.argv(*words)]
-    done = subprocess.run(argv, stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True, check=False)
-    return done.returncode, done.stdout

@@ -127,7 +127,7 @@ def _run_tests(run: Run, plan: Plan, part: Part, *, install: bool) -> None:
         at_once = 1 if part.choice == specs.SERIAL else SPECS_AT_ONCE
         run.phase(part.name, partial(conformance.run, plan, run.board, part.choice, at_once))
     elif part.how == "guest":
-        run.phase(part.name, partial(checks.run_in_guests, run, *part.arguments, install=install))
+        run.phase(part.name, partial(checks.run_in_guest, run, *part.arguments, install=install))
     elif part.how == "cluster phases":
         checks.run_cluster_tests(run, *part.arguments)
     else:

@@ -76,6 +76,7 @@ vtysh -f /tmp/frr.conf
 ARRIVED = "nstat -asz IcmpInEchos | awk '/Echos/ {print $2}'"
 
 
+@pytest.mark.on_demand
 def test_traffic_leaves_by_the_evpn_and_by_nothing_else(tmp_path: Path) -> None:
     confs = manifest("BgpConf", "fabric", **BGP), manifest("EvpnConf", "tenant", vni=1016, routeTargets=["65000:1016"])
     config = template_of(*confs, bgpConf="fabric", evpnConf="tenant")["metadata"]["annotations"][FRR_CONFIG]

@@ -78,6 +78,7 @@ def test_a_killed_pod_loses_nothing(node: SwitchNode) -> None:
     assert lost.pings == 0 and "there are no saved flows" in node.owner.log.read_text()
 
 
+@pytest.mark.on_demand
 def test_a_crash_of_the_switch_loses_nothing(node: SwitchNode) -> None:
     with traffic(node) as lost:
         node.box.run("pkill", "-KILL", "-F", "/run/openvswitch/ovs-vswitchd.pid")

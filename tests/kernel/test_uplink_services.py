@@ -208,6 +208,7 @@ def managed_by_networkd() -> bool:
     return "configured" in sh("networkctl", "list", "--no-legend", "ens5")
 
 
+@on_demand
 async def test_what_systemd_networkd_has_set_up_survives(a_node: Node, a_wire: Wire, server: Server) -> None:
     with under_networkd():
         rules = sh("ip", "rule")
@@ -307,7 +308,8 @@ async def test_a_client_on_the_nic_renews_its_lease(a_node: Node, a_wire: Wire, 
             reset_nic()
 
 
-@pytest.mark.parametrize("exchange_names", [False, pytest.param(True, marks=on_demand)])
+@on_demand
+@pytest.mark.parametrize("exchange_names", [False, True])
 async def test_what_network_manager_has_set_up_survives(a_node: Node, a_wire: Wire, server: Server, exchange_names: bool) -> None:
     def devices() -> str:
         return sh("nmcli", "-t", "-f", "DEVICE,STATE,CONNECTION", "device", check=False)

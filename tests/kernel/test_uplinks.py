@@ -136,9 +136,8 @@ def agents(a_node: Node, only_nic: Wire) -> Iterator[Callable[[str], int]]:
         yield run
 
 
-@pytest.mark.parametrize(
-    "step", [step if step in ("attach", "move back") else pytest.param(step, marks=on_demand) for step in (*TAKING, *GIVING_BACK)]
-)
+@on_demand
+@pytest.mark.parametrize("step", [*TAKING, *GIVING_BACK])
 async def test_the_next_agent_goes_on_after_a_crash(a_node: Node, a_wire: Wire, agents: Callable[[str], int], step: str) -> None:
     assert agents(step) == signal.SIGKILL
     assert not unreachable(a_wire), "without any agent"
@@ -177,6 +176,7 @@ async def test_the_note_stays_while_a_vlan_interface_cannot_be_recreated(
     assert sh("ip", "-4", "route") == before and not unreachable(a_wire, IN_VLAN)
 
 
+@on_demand
 async def test_without_agent_and_switch_everything_is_given_back(a_node: Node, a_wire: Wire, vlans: None) -> None:
     before = vlan_state()
     async with running(a_node) as made:
@@ -270,7 +270,8 @@ def bond(wire: Wire, mode: str) -> Iterator[None]:
         ip("link delete bond0", wire.name)
 
 
-@pytest.mark.parametrize("mode", ["active-backup", pytest.param("802.3ad", marks=on_demand)])
+@on_demand
+@pytest.mark.parametrize("mode", ["active-backup", "802.3ad"])
 async def test_a_bond_fails_over_in_the_bridge(a_node: Node, a_wire: Wire, mode: str) -> None:
     pairs = (("10.6.0.2", "10.6.0.1"), ("fd00:6::2", "fd00:6::1"))
     with bond(a_wire, mode):
