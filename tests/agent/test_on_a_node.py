@@ -689,6 +689,7 @@ async def test_gc_takes_only_what_the_runtime_does_not_list(bed: Bed, netns: str
     assert ports(bed) == ["ovn0"] and PORT not in links()
 
 
+@pytest.mark.on_demand
 async def test_many_pods_at_once(bed: Bed) -> None:
     """Each in its own namespace; none gets another's address."""
     names = [f"{bed.node.home.name}-{number}" for number in range(20)]

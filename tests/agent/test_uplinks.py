@@ -255,6 +255,7 @@ def waits_for_switch(a_node: Node) -> bool:
     return "triggers:" in a_node.run("ovs-appctl", "-t", f"{a_node.home}/db.ctl", "memory/show")
 
 
+@pytest.mark.on_demand
 @pytest.mark.parametrize("step", STEPS if FULL else STEPS[1::2])
 def test_an_agent_that_ends_at_a_step_leaves_a_node_that_is_reached(
     a_node: Node, a_wire: Wire, agents: Callable[[str], int], step: str

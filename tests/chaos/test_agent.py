@@ -24,9 +24,8 @@ from tests.chaos.cluster import until
 from tests.chaos.gate import Gate, When
 from tests.chaos.process import Process, Zygote, zygote
 from tests.functional.apiserver import ApiServer, crds, running
-from tests.thorough import FULL
 
-pytestmark = pytest.mark.node
+pytestmark = [pytest.mark.node, pytest.mark.on_demand]
 
 CONTAINER, NEXT = "abcdef0123456789", "fedcba9876543210"
 PATIENCE = 90.0  # seconds
@@ -158,7 +157,6 @@ POINTS: list[Point] = [
     *(("kernel", step, "before") for step in range(1, 30)),
     *(("database", step, when) for step in (1, 2) for when in ("before", "after")),
 ]
-FEWER_POINTS: list[Point] = [*POINTS[:-4:4], ("database", 1, "before"), ("database", 1, "after")]
 
 
 def arm(rig: Rig, point: Point) -> None:
@@ -172,7 +170,7 @@ def arm(rig: Rig, point: Point) -> None:
 def test_every_step_of_add(rig: Rig) -> None:
     """Then the runtime asks again for the same container, or takes it away and makes another one, or only tells what is left (GC)."""
     crashes, ended = 0, False
-    for number, point in enumerate(POINTS if FULL else FEWER_POINTS):
+    for number, point in enumerate(POINTS):
         if ended and point[0] == "kernel":
             continue
         with pod_namespace(f"{rig.node.home.name}-a{number}") as netns, pod_namespace(f"{rig.node.home.name}-b{number}") as other:
@@ -198,7 +196,7 @@ def test_every_step_of_add(rig: Rig) -> None:
             rig.attached(where, container)
             assert rig.call("del", where, container) == "" and rig.left() == [], point
     print(f"\nthe agent ended at {crashes} steps of ADD")
-    assert crashes > (8 if FULL else 3)
+    assert crashes > 8
 
 
 def test_every_step_of_del(rig: Rig) -> None:

@@ -16,9 +16,8 @@ from tests.chaos.process import Zygote
 from tests.chaos.rounds import PATIENCE, Rounds
 from tests.chaos.scenario import AGAIN, CHANGE, COME, GO, IPS, PODS, all_routed, pod
 from tests.chaos.side import Side
-from tests.thorough import FULL, on_demand
 
-pytestmark = [pytest.mark.kube, pytest.mark.ovn]
+pytestmark = [pytest.mark.kube, pytest.mark.ovn, pytest.mark.on_demand]
 
 
 @pytest.fixture(scope="module")
@@ -65,7 +64,6 @@ def test_conflicts(rounds: Rounds, proxy: ApiProxy) -> None:
     assert len(first.seen) > 5
 
 
-@pytest.mark.on_demand
 def test_too_many_requests(rounds: Rounds, proxy: ApiProxy) -> None:
     first = First()
 
@@ -127,7 +125,6 @@ def test_watches_that_expire(rounds: Rounds, proxy: ApiProxy) -> None:
     rounds.once()
 
 
-@pytest.mark.on_demand
 def test_events_that_are_lost_with_their_connection(rounds: Rounds, proxy: ApiProxy) -> None:
     proxy.event = every(3, lose)
     rounds.once()
@@ -179,7 +176,6 @@ def cluster_of(rounds: Rounds) -> Cluster:
     return rounds.cluster
 
 
-@on_demand
 def test_lists_from_the_past(rounds: Rounds, proxy: ApiProxy) -> None:
     """A server that lags behind answers a list with what was there before the pods came. No port goes for that."""
     old: dict[str, bytes] = {}
@@ -205,7 +201,7 @@ def test_lists_from_the_past(rounds: Rounds, proxy: ApiProxy) -> None:
 
 def test_an_outage(rounds: Rounds, proxy: ApiProxy, loop: Loop) -> None:
     """In the middle of work; 30 s with ``OVNLOOM_TESTS=full``."""
-    seconds = 30 if FULL else 2
+    seconds = 30
     came_back: list[float] = []
 
     def outage() -> None:
@@ -229,7 +225,6 @@ def test_an_outage(rounds: Rounds, proxy: ApiProxy, loop: Loop) -> None:
     rounds.come = come
 
 
-@pytest.mark.on_demand
 def test_a_slow_server(rounds: Rounds, proxy: ApiProxy) -> None:
     proxy.delay = 0.4
     rounds.once()

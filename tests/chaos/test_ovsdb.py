@@ -19,7 +19,7 @@ from tests.chaos.rounds import PATIENCE, Rounds
 from tests.chaos.scenario import AGAIN, CHANGE, COME, GO, all_routed
 from tests.chaos.side import Side
 
-pytestmark = [pytest.mark.kube, pytest.mark.ovn]
+pytestmark = [pytest.mark.kube, pytest.mark.ovn, pytest.mark.on_demand]
 
 
 @pytest.fixture(scope="module")
@@ -50,13 +50,12 @@ def every(number: int, verdict: Any) -> Callable[[list[Any]], Any]:
     return transact
 
 
-@pytest.mark.parametrize("verdict", [pytest.param("lose", marks=pytest.mark.on_demand), "lose answer"])
+@pytest.mark.parametrize("verdict", ["lose", "lose answer"])
 def test_connections_that_break_in_a_transaction(rounds: Rounds, relay: Relay, verdict: str) -> None:
     relay.transact = every(3, verdict)
     rounds.once()
 
 
-@pytest.mark.on_demand
 def test_a_slow_server(rounds: Rounds, relay: Relay) -> None:
     relay.delay = 0.5
     rounds.once()
@@ -108,7 +107,7 @@ def test_a_server_that_takes_no_writes(rounds: Rounds, relay: Relay) -> None:
     assert warnings(rounds.cluster) == before
 
 
-@pytest.mark.parametrize("sign", [pytest.param(signal.SIGTERM, marks=pytest.mark.on_demand), signal.SIGKILL])
+@pytest.mark.parametrize("sign", [signal.SIGTERM, signal.SIGKILL])
 def test_a_server_that_is_started_again(rounds: Rounds, relay: Relay, sign: int) -> None:
     ovn = rounds.cluster.ovn
 

@@ -13,7 +13,7 @@ from tests.chaos.conftest import Sides
 from tests.chaos.scenario import LONE, PODS, all_routed, booted, pod
 from tests.chaos.side import Side
 
-pytestmark = [pytest.mark.kube, pytest.mark.ovn]
+pytestmark = [pytest.mark.kube, pytest.mark.ovn, pytest.mark.on_demand]
 
 PATIENCE = 120.0  # seconds, on a busy machine; the promises are 5 s and 1 s, and the figures are printed
 
@@ -61,7 +61,6 @@ def test_a_killed_leader_is_followed(cluster: Cluster, watch: Watch, side: Sides
     assert lists(second, began) == [], "a warm follower has nothing to ask"
 
 
-@pytest.mark.on_demand
 def test_a_leader_without_the_database_hands_over(cluster: Cluster, watch: Watch, side: Sides, loop: Loop) -> None:
     first, second = two(cluster, watch, side)
     loop.call(second.reach_database(False))
@@ -84,7 +83,7 @@ def test_a_rolling_update_hands_over(cluster: Cluster, watch: Watch, side: Sides
     first.running.wait()
 
 
-@pytest.mark.parametrize("busy", [pytest.param(False, marks=pytest.mark.on_demand), True], ids=["idle", "busy"])
+@pytest.mark.parametrize("busy", [False, True], ids=["idle", "busy"])
 def test_a_frozen_leader_wakes_and_writes_nothing(cluster: Cluster, watch: Watch, side: Sides, busy: bool) -> None:
     """*busy*: it is frozen in the middle of its work, with pods to publish."""
     first, second = two(cluster, watch, side)

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from tests.e2e.cluster import SYSTEM, Cluster, Json
+from tests.thorough import on_demand
 
 KEYS = ("-p", "/etc/openvswitch/node.pem", "-c", "/etc/openvswitch/node.pem", "-C", "/etc/openvswitch/ca.pem")
 RUNNING = "cat /run/ovn/ovn-controller.pid; ovn-appctl -t /run/ovn/ovn-controller.$(cat /run/ovn/ovn-controller.pid).ctl connection-status"
@@ -34,6 +35,7 @@ def test_a_node_changes_its_own_chassis_only(cluster: Cluster) -> None:
     assert switch(cluster, pod, "ls /var/run/former-tls") == ""
 
 
+@on_demand
 def test_a_certificate_is_renewed_without_a_restart(cluster: Cluster) -> None:
     pod = worker(cluster)
     cluster.eventually(lambda: switch(cluster, pod, RUNNING).endswith("\nconnected"), "a connection")

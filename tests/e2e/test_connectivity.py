@@ -27,6 +27,7 @@ def tried(cluster: Cluster, *words: str) -> tuple[int, dict[str, dict[str, objec
     return done.returncode, {result["scenario"]: result for result in json.loads(done.stdout)["scenarios"]}
 
 
+@pytest.mark.on_demand
 def test_everything_works(cluster: Cluster) -> None:
     target = f"tcp-{cluster.plan.address(OUTSIDE)}-1"
     code, found = tried(cluster, f"--outside={target}")

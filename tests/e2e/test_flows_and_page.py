@@ -97,19 +97,35 @@ def browser(pictures: Path | None, *options: str) -> AbstractContextManager[Tab]
     return opened(sys.executable, "-m", "ovnloom.sandbox", "ko", *options, pictures=pictures)
 
 
-def test_why_does_web_not_reach_db(pods: Pods, pictures: Path | None) -> None:
+def find_the_drop(tab: Tab) -> None:
+    tab.page.get_by_role("combobox", name="Search").fill("shop")
+    tab.page.get_by_role("option", name="shop Namespace").first.click()
+    tab.link("web to db, dropped").click()
+    tab.shows("NetworkPolicy shop/db-access isolates the destination", "shop/db:5432")
+
+
+def trace_it(tab: Tab) -> None:
+    tab.link("Trace it").click()
+    tab.shows("ingress: dropped by NetworkPolicy shop/db-access")
+
+
+def test_why_does_web_not_reach_db(pods: Pods) -> None:
+    with browser(None) as tab:
+        tab.open()
+        find_the_drop(tab)
+        trace_it(tab)
+
+
+@on_demand
+def test_every_view(pods: Pods, pictures: Path | None) -> None:
     with browser(pictures) as tab:
         tab.open()
         tab.page.get_by_role("group", name="Map").wait_for()
         tab.check("cluster")
-        tab.page.get_by_role("combobox", name="Search").fill("shop")
-        tab.page.get_by_role("option", name="shop Namespace").first.click()
-        tab.link("web to db, dropped").click()
-        tab.shows("NetworkPolicy shop/db-access isolates the destination", "shop/db:5432")
+        find_the_drop(tab)
         tab.check("map")
         tab.page.reload()
-        tab.link("Trace it").click()
-        tab.shows("ingress: dropped by NetworkPolicy shop/db-access")
+        trace_it(tab)
         tab.check("why")
         tab.link("shop/db-access").click()
         tab.shows("app: checkout", pods["db"].name)

@@ -152,6 +152,7 @@ def test_rules_say_who_keeps_its_own_address(cluster: Cluster, pod: Pod) -> None
     expect(cluster, pod, cluster.node_address("node1", first))
 
 
+@pytest.mark.on_demand
 def test_a_router_outside_gets_them_and_nothing_is_left_of_it(cluster: Cluster, pod: Pod) -> None:
     first = cluster.families[0]
     gateway = ",".join(outside(family) for family in cluster.families)

@@ -73,12 +73,14 @@ def test_what_is_passed_on(ko: Ko) -> None:
     assert "a; reboot: port name not found" in failed.stderr
 
 
+@on_demand
 @pytest.mark.parametrize("database", ["nb", "sb"])
 def test_the_state_of_a_database(ko: Ko, database: str) -> None:
     assert "status: ok" in ko.says(database, "status")
     assert "status: ok" in ko.says(database, "dbstatus")
 
 
+@on_demand
 def test_what_cannot_be_done_is_a_message(ko: Ko) -> None:
     assert "connecting clusters (ovn-ic) is not installed here" in ko.refuses("icnbctl", "show")
     assert "there is no node 'node99'; there are node1" in ko.refuses("vsctl", "node99", "show")
@@ -104,6 +106,7 @@ def test_a_pods_packets(ko: Ko, pods: tuple[Pod, Pod]) -> None:
     ko.cluster.eventually(lambda: "tcpdump" not in ko.cluster.on(second.node, *programs).split(), "the end of tcpdump")
 
 
+@on_demand
 def test_every_table_of_a_trace(ko: Ko, pods: tuple[Pod, Pod]) -> None:
     first, second = (f"{NAMESPACE}/{pod.name}" for pod in pods)
     address = pods[1].addresses["4"]
@@ -113,6 +116,7 @@ def test_every_table_of_a_trace(ko: Ko, pods: tuple[Pod, Pod]) -> None:
     assert "arp.op == 1" in asked and "Datapath actions" in asked
 
 
+@on_demand
 def test_a_ping_is_followed_to_the_end(ko: Ko, pods: tuple[Pod, Pod], family: str) -> None:
     said = ko.says("trace", f"{NAMESPACE}/{pods[0].name}", pods[1].addresses[family], "icmp")
     assert "agree: yes (desired state, ovn-trace, flows on node1" in said
@@ -135,6 +139,7 @@ def test_a_healthy_network(ko: Ko) -> None:
     ko.cluster.eventually(lambda: not ko.cluster.all("job", SYSTEM), "the end of its Jobs")
 
 
+@on_demand
 def test_what_is_wrong_is_found(ko: Ko, pods: tuple[Pod, Pod]) -> None:
     """Nobody listens there; the kubelet does."""
     closed, kubelet = f"tcp-{pods[0].addresses['4']}-{PORT}", f"tcp-{ko.cluster.node_address('node1', '4')}-10250"

@@ -5,6 +5,7 @@ from __future__ import annotations
 import json
 
 from tests.e2e.cluster import AGNHOST, Cluster, Json, pod_of, pod_spec
+from tests.thorough import on_demand
 
 
 def test_an_address_that_moves_to_a_new_pod_is_reached_at_once(cluster: Cluster, namespace: str) -> None:
@@ -47,6 +48,7 @@ def test_a_pod_that_waits_for_its_network_can_be_deleted(cluster: Cluster, names
     cluster.kubectl("-n", namespace, "delete", "pod", "lost", "--timeout=20s", timeout=30)
 
 
+@on_demand
 def test_a_static_pod_has_a_network(cluster: Cluster, namespace: str) -> None:
     node = cluster.plan.nodes[-1]
     file = f"/etc/kubernetes/manifests/{namespace}.json"

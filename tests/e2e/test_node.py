@@ -9,6 +9,7 @@ from contextlib import contextmanager
 from ovnloom.sandbox import cluster as sandbox
 from ovnloom.sandbox import teardown
 from tests.e2e.cluster import AGNHOST, Cluster, Json, pod_spec
+from tests.thorough import on_demand
 
 SAME = ("allocated", "chassis", "cidr", "gateway", "ip_address", "mac_address", "logical_switch", "port_name")
 
@@ -35,6 +36,7 @@ def somebody_in(space: str) -> Iterator[None]:
             late.kill()
 
 
+@on_demand
 def test_node_comes_back(cluster: Cluster, namespace: str) -> None:
     """Its pods run again with their addresses and are reached; the Node keeps what the controller gave it."""
     node = cluster.plan.nodes[-1]

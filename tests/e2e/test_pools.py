@@ -153,6 +153,7 @@ def test_a_pool_is_given_as_many_addresses_as_it_asks_for(cluster: Cluster, name
     cluster.eventually(lambda: chosen(1) == [b.addresses["4"]], "the pool has what its pod has")
 
 
+@on_demand
 def test_a_service_at_an_address_of_the_subnet_is_found_by_neighbours_and_by_attached_subnets(
     cluster: Cluster, namespace: str, home: Home, own_subnet: Callable[[], str]
 ) -> None:

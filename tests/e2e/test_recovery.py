@@ -19,7 +19,7 @@ from tests.conventions.repository import blocks
 from tests.e2e.cluster import SYSTEM, TOOLS, Cluster, Pod, namespace_spec, pod_spec
 from tests.e2e.test_restart import PING, Stream, pings
 from tests.functional.plan.rig import Rows, contents, parsed
-from tests.thorough import on_demand, sample
+from tests.thorough import on_demand
 
 NAMESPACE = "e2e-recovery"
 SECTIONS = {part.partition("\n")[0]: blocks(part, "sh") for part in (CHECKOUT / "docs/recovery.md").read_text().split("\n## ")[1:]}
@@ -114,7 +114,8 @@ def test_every_section_is_executed() -> None:
     assert [name for name, found in SECTIONS.items() if found] == [MASTER, *LOST, BACKUP]
 
 
-@pytest.mark.parametrize("what", sample(LOST, "Both are lost"))
+@on_demand
+@pytest.mark.parametrize("what", LOST)
 def test_lost(
     cluster: Cluster,
     pods: tuple[Pod, Pod],

@@ -74,7 +74,7 @@ def test_a_policy_allows_on_another_node(scene: Scene, family: str) -> None:
     assert entering["cause"]["name"] == f"np/far.{NAMESPACE}/ingress/IPv{family}/0"
 
 
-@pytest.mark.parametrize(("target", "name"), [("beside", "guard"), ("away", "far")])
+@pytest.mark.parametrize(("target", "name"), [pytest.param("beside", "guard", marks=on_demand), ("away", "far")])
 def test_a_policy_drops(scene: Scene, target: str, name: str) -> None:
     code, said = scene.judged(f"{NAMESPACE}/here", f"{NAMESPACE}/{target}:9")
     assert (code, said["agree"], said["desired"]["verdict"]) == (0, True, "dropped"), said
@@ -92,6 +92,7 @@ def test_udp(scene: Scene) -> None:
     assert [one["verdict"] for one in said["judgements"]] == ["allowed"] * 3
 
 
+@on_demand
 def test_a_service(scene: Scene) -> None:
     away = f"{bracketed(scene.pods['away'].addresses[scene.cluster.families[0]])}:{PORT}"
     code, said = scene.judged(f"{NAMESPACE}/here", f"svc/{NAMESPACE}/web")
@@ -141,8 +142,8 @@ def test_a_flow_that_was_taken_away_is_found(scene: Scene) -> None:
 @pytest.mark.parametrize(
     ("words", "fault"),
     [
-        ((f"{NAMESPACE}/here", f"{NAMESPACE}/gone:80"), f"pod/{NAMESPACE}/gone: there is no such pod"),
-        ((f"{NAMESPACE}/here", f"svc/{NAMESPACE}/web:81"), "it has 80/tcp"),
+        pytest.param((f"{NAMESPACE}/here", f"{NAMESPACE}/gone:80"), f"pod/{NAMESPACE}/gone: there is no such pod", marks=on_demand),
+        pytest.param((f"{NAMESPACE}/here", f"svc/{NAMESPACE}/web:81"), "it has 80/tcp", marks=on_demand),
         ((f"{NAMESPACE}/here", f"{NAMESPACE}/away:$(reboot)"), "is not a number from 1 to 65535"),
         (("a; reboot/b", f"{NAMESPACE}/away:80"), "is no name that Kubernetes gives"),
     ],

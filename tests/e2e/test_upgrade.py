@@ -16,6 +16,7 @@ __all__ = ["interfaces", "pods"]
 WORKLOADS = ("deployment/ovn-central", "daemonset/ovs-ovn", "daemonset/kube-ovn-cni", "deployment/kube-ovn-controller")
 
 
+@pytest.mark.on_demand
 def test_connections_outlive_an_upgrade(
     cluster: Cluster, pods: tuple[Pod, Pod], interfaces: Neighbours, record: Callable[[str, object], None]
 ) -> None:

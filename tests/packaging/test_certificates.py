@@ -138,6 +138,7 @@ async def refused(client: Client, words: str, method: str, path: str, body: dict
             await asyncio.sleep(0.05)
 
 
+@pytest.mark.on_demand
 @pytest.mark.kube
 async def test_what_is_missing_is_made_and_what_is_there_is_kept(here: Installation, tmp_path: Path) -> None:
     async with Client.load(str(here.kubeconfig)) as client:
@@ -151,6 +152,7 @@ async def test_what_is_missing_is_made_and_what_is_there_is_kept(here: Installat
             assert here.get(name) == made
 
 
+@pytest.mark.on_demand
 @pytest.mark.kube
 async def test_the_api_server_learns_whom_it_asks(here: Installation, tmp_path: Path) -> None:
     webhook = find(here.manifests, "ValidatingWebhookConfiguration", "kube-ovn-webhook")
@@ -170,6 +172,7 @@ async def test_the_api_server_learns_whom_it_asks(here: Installation, tmp_path: 
     assert len(told["rules"]) == len(webhook["webhooks"][0]["rules"])
 
 
+@pytest.mark.on_demand
 @pytest.mark.kube
 async def test_who_has_the_jobs_token_reads_and_replaces_no_secret(here: Installation, tmp_path: Path) -> None:
     """The one that is there was rendered by an older chart: Argo CD would delete it now."""
@@ -189,6 +192,7 @@ async def test_who_has_the_jobs_token_reads_and_replaces_no_secret(here: Install
     assert kept["data"] == old["data"] and kept["metadata"]["annotations"] == certificates.KEPT["annotations"]
 
 
+@pytest.mark.on_demand
 @pytest.mark.kube
 async def test_what_nodes_had_in_common_is_kept_for_them(here: Installation, tmp_path: Path) -> None:
     """Of an older version there is kube-ovn-tls, which its nodes have, and no authority of nodes."""

@@ -30,6 +30,7 @@ def configuration(manifests: list[Manifest]) -> dict[str, Any]:
     return dict(yaml.safe_load(find(manifests, "ConfigMap", "ovnloom-config")["data"]["ovnloom.yaml"]))
 
 
+@pytest.mark.on_demand
 @pytest.mark.parametrize(
     ("values", "words"),
     [
@@ -158,6 +159,7 @@ def image(folder: str, repository: str, tag: str) -> dict[str, Any]:
     return {"global": {"registry": {"address": folder}, "images": {"kubeovn": {"repository": repository, "tag": tag}}}}
 
 
+@pytest.mark.on_demand
 @pytest.mark.parametrize(
     ("given", "used"),
     [

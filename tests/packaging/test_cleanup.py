@@ -155,6 +155,7 @@ def test_running_daemons_are_waited_for(node: Node) -> None:
     assert not node.box.succeeds("test", "-e", "/tmp/host/cni-conf/01-kube-ovn.conflist")
 
 
+@pytest.mark.on_demand
 @pytest.mark.kube
 async def test_the_hook_waits_for_every_node(apiserver: ApiServer) -> None:
     namespace = apiserver.namespace("cleanup")
@@ -181,6 +182,7 @@ async def test_the_hook_waits_for_every_node(apiserver: ApiServer) -> None:
             await waiting.ready(client, namespace, "other")
 
 
+@pytest.mark.on_demand
 @pytest.mark.kube
 async def test_the_hook_does_not_wait_for_dead_nodes(
     apiserver: ApiServer, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
@@ -204,6 +206,7 @@ async def test_the_hook_does_not_wait_for_dead_nodes(
     assert "1 of 2 nodes are clean; not cleaned, because they do not answer: dead" in capsys.readouterr().out
 
 
+@pytest.mark.on_demand
 @pytest.mark.kube
 async def test_the_hook_takes_the_marks_of_encryption_off_the_nodes(apiserver: ApiServer) -> None:
     marks = {"labels": {TUNNEL_MODE: "strict", "zone": "a"}, "annotations": {WIREGUARD_KEYS: "keys", ROTATE_KEY: "1"}}

@@ -41,9 +41,8 @@ from tests.plugins.egressgateway import objects as egress
 from tests.plugins.natgateway import objects as nat
 from tests.plugins.vpc.objects import manifest
 from tests.plugins.vpcdns.test_vpcdns import ASKS_THE_API, config_map, dns, with_vpcs
-from tests.thorough import FULL
 
-pytestmark = pytest.mark.kube
+pytestmark = [pytest.mark.kube, pytest.mark.on_demand]
 
 NODES = {"n1": ["10.1.0.1"], "n2": ["10.1.0.2", "fd00::2"]}
 SYSTEM = "/api/v1/namespaces/kube-system"
@@ -166,7 +165,7 @@ def central(installed: Cluster, masters: str) -> tuple[str, list[str]]:
 def test_addresses_alone_choose_the_nodes(installed: Cluster) -> None:
     """n2 has no label. A pod on the node's network has its first address, so that is the member's."""
     spellings = ("FD00:0::02", "10.1.0.2", "[fd00::2]", " fd00:0000::2 ,")
-    for spelled in spellings if FULL else spellings[:1]:
+    for spelled in spellings:
         assert central(installed, spelled) == ("10.1.0.2", ["n2"])
 
 
@@ -216,7 +215,6 @@ def test_a_cluster_with_tunnels_does_not_move_into_a_vlan(installed: Cluster) ->
     assert "'/networking/NETWORK_TYPE': Subnet ovn-default is there, with tunnels" in refused
 
 
-@pytest.mark.on_demand
 def test_cilium_is_chained_behind_us_or_first(installed: Cluster) -> None:
     def said(*words: str) -> str:
         return installed.helm("template", "ovnloom", str(CHART), "--dry-run=server", "--kube-version=1.34.0", *words, check=False)
@@ -238,7 +236,6 @@ def test_cilium_is_chained_behind_us_or_first(installed: Cluster) -> None:
         installed.request("DELETE", settings)
 
 
-@pytest.mark.on_demand
 def test_a_package_from_a_configmap_comes_again_when_it_is_replaced(installed: Cluster, tmp_path: Path) -> None:
     spec = {
         "selector": {"matchLabels": {"app": "x"}},
@@ -277,7 +274,6 @@ def test_crds_serve_what_kube_ovn_users_write(installed: Cluster) -> None:
         installed.request("PATCH", "/apis/kubeovn.io/v1/subnets/s", {"spec": {"natOutgoing": "yes"}}, content_type=MERGE)
 
 
-@pytest.mark.on_demand
 def test_helm_says_when_users_are_trusted(installed: Cluster) -> None:
     """As in a cluster that is taken over from Kube-OVN: its default Subnet is there, and nobody has said anything else."""
 
@@ -564,7 +560,6 @@ def test_the_controller_changes_only_what_is_ours_on_pods_nodes_and_namespaces(i
     assert installed.attempt(token, "PATCH", paths["pods"], {"metadata": {"finalizers": both[:1]}}) == ""
 
 
-@pytest.mark.on_demand
 def test_a_plugin_from_elsewhere_may_write_its_annotations(installed: Cluster) -> None:
     """Else its pods would get no address: all that is said of a pod is written at once."""
     token, path = installed.pod("controller4", "ovn", "n1"), "/api/v1/nodes/n2"
@@ -696,7 +691,6 @@ def test_external_addresses_catch_nobody_elses_traffic(installed: Cluster) -> No
     wait_for(lambda: not made("for-all", "192.0.2.16"))
 
 
-@pytest.mark.on_demand
 def test_what_nodes_had_in_common_is_kept_for_them_until_it_is_deleted(installed: Cluster) -> None:
     """An older version had no authority of nodes: they all had the databases' own certificate."""
     former = f"{SYSTEM}/secrets/kube-ovn-former-tls"
@@ -721,7 +715,6 @@ def test_uninstall_keeps_crds_and_installs_again(installed: Cluster) -> None:
     assert installed.get("/apis/apps/v1/namespaces/kube-system/daemonsets/ovs-ovn")["spec"]["updateStrategy"]["type"] == "RollingUpdate"
 
 
-@pytest.mark.on_demand
 def test_another_namespace_will_do(installed: Cluster) -> None:
     installed.helm("uninstall", "ovnloom", "--no-hooks")
     # the CRDs are still the old release's

@@ -188,6 +188,7 @@ def test_a_read_only_folder_is_named_and_a_mended_runtime_is_followed(node: Node
     assert node.plugins("/var/snap/microk8s/7/opt/cni/bin") == PLUGINS
 
 
+@pytest.mark.on_demand
 def test_what_stops_pods_is_an_error_until_it_is_mended(node: Node) -> None:
     node.containerd()
     node.install()

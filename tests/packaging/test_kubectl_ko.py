@@ -141,6 +141,7 @@ def test_without_kubectl(tmp_path: Path) -> None:
     assert "kubectl is in no folder of $PATH" in done.stderr
 
 
+@pytest.mark.on_demand
 @pytest.mark.parametrize(
     ("words", "fault"),
     [
@@ -204,6 +205,7 @@ else:
 """
 
 
+@pytest.mark.on_demand
 @pytest.mark.parametrize("delay", [0, 600], ids=["refused", "silent"])
 def test_a_member_on_a_dead_node(tmp_path: Path, delay: int) -> None:
     """It led, and keeps its label. Another one leads now."""
@@ -315,6 +317,7 @@ def test_a_plan_is_made_of_local_files(tmp_path: Path) -> None:
     assert "-f needs a file, a folder, or - for standard input" in run(tmp_path, "plan", "-f").stderr
 
 
+@pytest.mark.on_demand
 def test_policies_are_verified_by_the_controller(tmp_path: Path) -> None:
     """With the very program that it has."""
     program = [sys.executable, "-c", "import sys; del sys.argv[1]; from ovnloom.cli.main import main; main()"]

@@ -96,6 +96,7 @@ def labelled(apiserver: ApiServer, box: Box, tmp_path: Path, request: pytest.Fix
     return Labelled(apiserver, members, apiserver.namespace(name))
 
 
+@pytest.mark.on_demand
 @pytest.mark.ovn
 @pytest.mark.parametrize("labelled", [(1,)], indirect=True)
 async def test_a_single_member_leads_everything(labelled: Labelled) -> None:

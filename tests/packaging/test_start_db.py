@@ -9,7 +9,6 @@ import pytest
 from tests.packaging.box import PATIENCE, Box, wait_for
 from tests.packaging.chart import container, render
 from tests.packaging.members import Members, put_certificates
-from tests.thorough import FULL
 
 pytestmark = pytest.mark.ovn
 
@@ -96,9 +95,10 @@ def test_three_members_in_any_order(three: Members) -> None:
     three.wait_ready(1, 2, 3)
     wait_for(lambda: [three.servers(n) for n in (1, 2, 3)] == [["127.0.0.1", "127.0.0.2", "127.0.0.3"]] * 3)
     states = ["Status: active", "Status: standby", "Status: standby"]
-    wait_for(lambda: sorted(three.ask(n, "ovn-northd", "status") for n in (1, 2, 3)) == states)
+    wait_for(lambda: sorted(three.northd_status(n) for n in (1, 2, 3)) == states)
 
 
+@pytest.mark.on_demand
 def test_the_leader_ends(cluster: Members) -> None:
     first = cluster.leader()
     cluster.end(first)
@@ -112,10 +112,11 @@ def test_the_leader_ends(cluster: Members) -> None:
 DAMAGES = {"lost": "rm {file}", "empty": "truncate -s 0 {file}", "damaged": "dd if=/dev/zero of={file} bs=512 count=1 conv=notrunc"}
 
 
-@pytest.mark.parametrize("number", [1, pytest.param(2, marks=pytest.mark.on_demand)])  # the first would create a cluster, were there none
+@pytest.mark.on_demand
+@pytest.mark.parametrize("number", [1, 2])  # the first would create a cluster, were there none
 def test_a_member_without_its_file_joins_again(cluster: Members, number: int) -> None:
     file = f"/tmp/db{number}/ovnnb_db.db"
-    for name in DAMAGES if FULL else ["damaged"]:
+    for name in DAMAGES:
         cluster.end(number)
         cluster.box.shell(f"rm -f {file}.backup-*; {DAMAGES[name].format(file=file)}")
         cluster.start(number)

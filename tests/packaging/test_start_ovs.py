@@ -164,6 +164,7 @@ def test_a_dead_daemon_is_started_again(registered: Node, daemon: str) -> None:
     wait_for(lambda: registered.addresses("br-phy") == ["198.51.100.1/24", "2001:db8::1/64"])
 
 
+@pytest.mark.on_demand
 def test_the_next_pod_takes_over(registered: Node) -> None:
     before = registered.vsctl("get", "Open_vSwitch", ".", "external_ids:system-id")
     registered.vsctl("--", "add-port", "br-int", "ovn0", "--", "set", "Interface", "ovn0", "type=internal")

@@ -19,7 +19,7 @@ from tests.functional.ovn_server import Ovn, programs
 from tests.takeover import recording
 from tests.takeover.recording import Json
 
-pytestmark = [pytest.mark.kube, pytest.mark.ovn]
+pytestmark = [pytest.mark.kube, pytest.mark.ovn, pytest.mark.on_demand]
 
 ORDER = ("Namespace", "Node", "StatefulSet")  # before those that need them or name their uids
 LEFT_OUT = ("Lease", "Deployment", "NetworkAttachmentDefinition")

@@ -13,6 +13,7 @@ from ovnloom.core.ovn.ops import Insert, Mutate, Ref
 from ovnloom.sdk.testing import Database
 from tests.takeover.recording import Json, cluster_of, northbound, objects
 from tests.takeover.test_rows import as_recorded, contents, named, taken_over
+from tests.thorough import on_demand
 
 DNAT_RULES = {obj["metadata"]["name"] for obj in objects() if obj["kind"] == "OvnDnatRule"}
 
@@ -49,6 +50,7 @@ def test_the_check_names_an_object_whose_rows_would_stay() -> None:
     assert "To fix first" in check.as_text(report)
 
 
+@on_demand
 def test_gateway_nodes_get_back_the_label_that_a_restart_of_kube_ovn_has_cleared() -> None:
     manifests = objects()
     gateways = [obj["metadata"] for obj in manifests if obj["kind"] == "Node" and obj["metadata"]["labels"].get(GATEWAY_LABEL) == "true"]
@@ -59,6 +61,7 @@ def test_gateway_nodes_get_back_the_label_that_a_restart_of_kube_ovn_has_cleared
     assert gateways and report.rows == usual.rows
 
 
+@on_demand
 def test_rows_without_a_vendor_are_recognized_and_those_of_others_are_not() -> None:
     """Before 1.15, Kube-OVN wrote none into these tables."""
     database = northbound()
@@ -76,6 +79,7 @@ def test_rows_without_a_vendor_are_recognized_and_those_of_others_are_not() -> N
     ]
 
 
+@on_demand
 def test_static_routes_without_a_vendor_do_not_block_the_takeover() -> None:
     """Kube-OVN 1.12 gives them no ``external_ids``."""
     database = northbound()

@@ -16,7 +16,7 @@ from tests.functional.controller.conftest import Cluster, cluster, prepared_serv
 from tests.functional.ovn_server import nb
 
 __all__ = ["cluster", "nb"]
-pytestmark = [pytest.mark.kube, pytest.mark.ovn]
+pytestmark = [pytest.mark.kube, pytest.mark.ovn, pytest.mark.on_demand]
 
 SERVER = "127.0.53.1"  # of our own, because resolvers know no port
 RESOLVERS = "/apis/kubeovn.io/v1/dnsnameresolvers"

@@ -27,6 +27,7 @@ def owners(cluster: Cluster) -> Counter[str]:
     return found
 
 
+@pytest.mark.on_demand
 async def test_a_plugin_comes_and_goes_while_pods_run(cluster: Cluster) -> None:
     policies = "/apis/networking.k8s.io/v1/namespaces/default/networkpolicies"
     cluster.make(policies, {"metadata": {"name": "deny"}, "spec": {"podSelector": {}}})

@@ -11,7 +11,7 @@ from tests.functional.controller.conftest import LEASE, Cluster, until
 from tests.plugins.acl.words import network_policy
 from tests.plugins.test_limits import blocks, selecting
 
-pytestmark = [pytest.mark.kube, pytest.mark.ovn]
+pytestmark = [pytest.mark.kube, pytest.mark.ovn, pytest.mark.on_demand]
 
 POLICIES = "/apis/networking.k8s.io/v1/namespaces/default/networkpolicies"
 LARGE = {

@@ -14,7 +14,7 @@ from ovnloom.core.process import publishing
 from ovnloom.sdk import PODS, Annotations, Contribution, Kind, Plugin, Pod, hookimpl, key_of
 from tests.functional.controller.conftest import Cluster, until
 
-pytestmark = [pytest.mark.kube, pytest.mark.ovn]
+pytestmark = [pytest.mark.kube, pytest.mark.ovn, pytest.mark.on_demand]
 
 SUBNETS = "/apis/kubeovn.io/v1/subnets"
 POLICIES = "/apis/admissionregistration.k8s.io/v1/validatingadmissionpolicies"

@@ -282,6 +282,7 @@ async def test_traffic_leaves_by_the_replicas_that_live(ovn: Ovn, connect: Open)
         await moves_to(A[0], "the node of a replica died")
 
 
+@pytest.mark.on_demand
 async def test_on_a_vlan_a_reply_may_come_back_by_the_other_replica(ovn: Ovn, connect: Open) -> None:
     """Every switch tracks connections: for Services, and for a NetworkPolicy that selects the replicas too."""
     need_node()

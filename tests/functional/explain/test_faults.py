@@ -132,6 +132,7 @@ def test_addresses_that_cannot_be_had(cluster: Cluster) -> None:
     assert (stage, "10.16.0.100 of subnet ovn-default is held by pods/default/first" in message) == ("address", True), message
 
 
+@pytest.mark.on_demand
 def test_a_plugin_that_fails(cluster: Cluster) -> None:
     cluster.pod("unlucky", labels={"break": "yes"})
     cluster.published("unlucky")  # it is not a critical one
@@ -144,6 +145,7 @@ def test_a_plugin_that_fails(cluster: Cluster) -> None:
         assert any("plugin broken failed" in message for message in cluster.explain("pod/default/unluckier").also)
 
 
+@pytest.mark.on_demand
 def test_the_whole_installation(cluster: Cluster) -> None:
     """Whatever other tests have left behind is among the problems, so they are looked for one by one."""
 
@@ -188,6 +190,7 @@ def test_somebody_elses_port(cluster: Cluster) -> None:
     cluster.ovn.nbctl("lsp-del", "taken.default")
 
 
+@pytest.mark.on_demand
 def test_the_databases_do_not_answer(cluster: Cluster) -> None:
     cluster.pod("steady")
     cluster.published("steady")
@@ -210,6 +213,7 @@ def test_the_databases_do_not_answer(cluster: Cluster) -> None:
         assert "see the logs of pods app=ovn-central in kube-system" in message
 
 
+@pytest.mark.on_demand
 def test_northd_stands_still(cluster: Cluster) -> None:
     cluster.ovn.end("northd")
     cluster.patch(f"/api/v1/namespaces/{SYSTEM}/pods/ovn-central-x", {"metadata": {"labels": {"ovn-northd-leader": "false"}}})
@@ -283,6 +287,7 @@ def test_what_cannot_be_explained(cluster: Cluster) -> None:
         assert message in cluster.command("explain", words, *cluster.remotes(), code=78)
 
 
+@pytest.mark.on_demand
 def test_audit(cluster: Cluster) -> None:
     """By the executable, over the API server and the database as they are."""
     cluster.pod("holder", notes={NOTE + "ip_address": "10.16.0.150"})

@@ -151,6 +151,7 @@ async def test_a_late_reply_to_the_own_node_counts_as_a_probe(bed: Bed) -> None:
             await eventually(only_one_is_a_probe)
 
 
+@pytest.mark.on_demand
 async def test_in_another_vpc_with_the_same_addresses(bed: Bed) -> None:
     async with observed(bed) as seen:
         route = {"cidr": "198.51.100.0/24", "nextHopIP": "10.65.0.200", "policy": "policyDst"}

@@ -30,7 +30,7 @@ from tests.functional.ports import free_port
 from tests.packaging.chart import find, render
 from tests.plugins.acl.words import network_policy, node
 
-pytestmark = pytest.mark.kube
+pytestmark = [pytest.mark.kube, pytest.mark.on_demand]
 
 KINDS = Path(__file__).parents[3] / "plugins/acl/admission.yaml"
 CONFIGURATIONS = "/apis/admissionregistration.k8s.io/v1/validatingwebhookconfigurations"

@@ -148,6 +148,7 @@ async def test_a_frozen_leader_is_deposed_and_knows_it_when_it_wakes(client: Cli
             assert lease(apiserver, namespace)["holderIdentity"] == "heir"
 
 
+@pytest.mark.on_demand
 async def test_a_leader_without_server_stops_in_time_and_writes_nothing(apiserver: ApiServer, namespace: str) -> None:
     async with Client.load(str(apiserver.kubeconfig)) as client:
         process = Process(client, namespace, "cut-off")
@@ -252,6 +253,7 @@ async def test_a_robbed_leader_stops_at_once(client: Client, apiserver: ApiServe
     assert lease(apiserver, namespace)["holderIdentity"] == "robber"  # it does not give back what is not its own
 
 
+@pytest.mark.on_demand
 @pytest.mark.parametrize("year", [1999, pytest.param(2199, marks=pytest.mark.on_demand)])
 async def test_the_clock_of_the_holder_does_not_matter(client: Client, apiserver: ApiServer, namespace: str, year: int) -> None:
     """Its node's clock is years behind or ahead: it leads as long as it renews, and not for much longer."""
@@ -328,6 +330,7 @@ async def test_who_ends_during_a_renewal_releases_the_lease_too(apiserver: ApiSe
         assert "holderIdentity" not in lease(apiserver, namespace)
 
 
+@pytest.mark.on_demand
 async def test_who_hears_nothing_robs_nobody_and_leads_in_the_end(client: Client, apiserver: ApiServer, namespace: str) -> None:
     first = Process(client, namespace, "first")
     async with first.running(), Deaf.load(str(apiserver.kubeconfig)) as deaf:

@@ -127,6 +127,7 @@ async def test_a_list_whose_pages_expire_begins_again(client: Client, apiserver:
         assert compacting.requests[LIST] == 4  # the first, the refused one, two
 
 
+@pytest.mark.on_demand
 @pytest.mark.parametrize("kill", [pytest.param(False, marks=pytest.mark.on_demand), True], ids=["ended", "killed"])
 async def test_what_happened_while_the_server_was_away_is_found(client: Client, apiserver: ApiServer, namespace: str, kill: bool) -> None:
     await make_pods(client, namespace, "stays", "goes")

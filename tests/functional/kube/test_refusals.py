@@ -24,7 +24,7 @@ from tests.packaging.chart import find, render
 
 __all__ = ["listener"]
 
-pytestmark = pytest.mark.kube
+pytestmark = [pytest.mark.kube, pytest.mark.on_demand]
 
 Json = dict[str, Any]
 CRDS = "/apis/apiextensions.k8s.io/v1/customresourcedefinitions"

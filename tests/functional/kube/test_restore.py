@@ -18,7 +18,7 @@ from tests.functional.kube.balancer import balanced
 from tests.functional.kube.watching import Ears, make_pods, pods_of, until
 from tests.functional.kube.watching import running as reflecting
 
-pytestmark = pytest.mark.kube
+pytestmark = [pytest.mark.kube, pytest.mark.on_demand]
 
 _numbers = count()
 PATIENCE = 120.0  # seconds: a store and a server start, and retries pause, on a machine that may be busy
@@ -37,7 +37,7 @@ def served(server: ApiServer, namespace: str) -> dict[str, str]:
 
 @pytest.mark.parametrize(
     ("since", "behind_a_balancer"),
-    [pytest.param(0, False, marks=pytest.mark.on_demand), pytest.param(80, False, marks=pytest.mark.on_demand), (80, True)],
+    [(0, False), (80, False), (80, True)],
     ids=["earlier than before", "further than before", "behind a balancer"],
 )
 async def test_a_cache_follows_the_restored_store(own: ApiServer, since: int, behind_a_balancer: bool) -> None:

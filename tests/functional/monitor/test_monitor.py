@@ -111,6 +111,7 @@ def test_each_metric_has_its_name_and_labels(three: Members) -> None:
     assert {name for scrape in scrapes for name in scrape.names()} == METRICS.keys()
 
 
+@pytest.mark.on_demand
 def test_members_of_a_cluster(three: Members) -> None:
     leader, scrapes = agreed(three)
     for scrape in scrapes:  # nodes reach the southbound database by it, where there is TLS
@@ -224,6 +225,7 @@ def page(url: str) -> str:
         return str(answer.read().decode())
 
 
+@pytest.mark.on_demand
 def test_ovn_goes_and_comes_back(alone: Members, program: str) -> None:
     northd = 'kube_ovn_ovn_status{hostname="n1",component="ovn-northd"}'
     text = page(f"{program}/metrics")

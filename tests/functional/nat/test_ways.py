@@ -226,6 +226,7 @@ def seen(name: str, addresses: tuple[str, ...]) -> list[str]:
     return [f"{name} {one}" for one in addresses]
 
 
+@pytest.mark.on_demand
 async def test_replies_leave_where_the_request_came_in(site: Site) -> None:
     live, fip, shared, port = site.live, outside("public", 150), outside("external", 151), outside("public", 152)
     routes = [{"cidr": cidr, "nextHopIP": hop} for cidr, hop in zip(("0.0.0.0/0", "::/0"), outside("external", 254), strict=True)]
@@ -423,6 +424,7 @@ async def test_only_the_external_port_answers_arp_on_a_shared_vlan(site: Site) -
     assert len(macs) == 1 and "SharedVlan" in {failure.reason for failure in live.ovn.world.failures}
 
 
+@pytest.mark.on_demand
 async def test_pods_of_the_default_vpc_answer_hosts_nodes_and_pods(site: Site) -> None:
     live, fip, port = site.live, outside("external", 150), outside("public", 152)
     await live.apply(
@@ -467,6 +469,7 @@ async def tell_node(live: LiveCluster) -> None:
     await live.settled()
 
 
+@pytest.mark.on_demand
 async def test_vpcs_reach_each_other_by_their_external_addresses(site: Site) -> None:
     live, note = site.live, {LOGICAL_SWITCH: "plain", SNAT: outside("external", 160)[0]}
     routes = [{"cidr": cidr, "nextHopIP": hop} for cidr, hop in zip(("0.0.0.0/0", "::/0"), outside("external", 254), strict=True)]
@@ -496,6 +499,7 @@ async def test_vpcs_reach_each_other_by_their_external_addresses(site: Site) -> 
     assert await site.ask("client", (*outside("external", 151), *outside("public", 152)), 53) == seen("other", shared) + seen("dns", shared)
 
 
+@pytest.mark.on_demand
 @pytest.mark.parametrize("mtu", [1600, 1400])
 async def test_datagrams_pass_an_external_network_with_another_mtu_than_the_pods(site: Site, mtu: int) -> None:
     live, fip, port = site.live, outside("external", 150), outside("external", 152)

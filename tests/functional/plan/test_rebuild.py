@@ -10,7 +10,7 @@ from ovnloom.core.ovn.schema import OWNER_TAG
 from tests.functional.plan.rig import Json, Rig, Rows
 from tests.functional.plan.test_plan import obj, policy, service, slice_of, subnet
 
-pytestmark = [pytest.mark.ovn, pytest.mark.kube]
+pytestmark = [pytest.mark.ovn, pytest.mark.kube, pytest.mark.on_demand]
 
 YARD = obj("v1", "Namespace", "yard", meta={"labels": {"team": "front"}})
 MALL = subnet("mall", cidrBlock="10.31.0.0/24", namespaces=["yard"])
@@ -123,7 +123,6 @@ def test_a_backup_is_brought_up_to_date(rig: Rig, whole: Rows) -> None:
     assert rig.rows() == now
 
 
-@pytest.mark.on_demand
 def test_a_leader_that_hangs_is_deposed_and_comes_back(rig: Rig, whole: Rows) -> None:
     rig.start()
     rig.quiet()

@@ -16,7 +16,7 @@ from tests.functional.service.test_affinity import DUAL, ENDPOINTS, MANY, Client
 from tests.functional.service.test_itself import arrived
 from tests.plugins.service.words import endpoint, piece, service
 
-pytestmark = pytest.mark.ovn
+pytestmark = [pytest.mark.ovn, pytest.mark.on_demand]
 
 PROTOCOLS = ("tcp", "udp")
 PORTS = [{"name": protocol, "port": 80, "protocol": protocol.upper()} for protocol in PROTOCOLS]

@@ -144,6 +144,7 @@ async def test_routes_follow_the_address_of_the_node(lab: Lab) -> None:
             assert await measured(speaker, "kube_ovn_speaker_bgp_peer_flap_count", peer=router.address) == 0
 
 
+@pytest.mark.on_demand
 async def test_a_restart_with_graceful_restart_withdraws_nothing(lab: Lab) -> None:
     """Also when BFD has noticed, and while another neighbour is away: then those that are there hear of new pods all the same."""
     lab.bird.start("192.0.2.1", "graceful restart yes; bfd graceful;", bfd="interval 1 s;")
@@ -276,6 +277,7 @@ async def test_bfd_notices_a_dead_neighbor(lab: Lab) -> None:
         assert await measured(speaker, "kube_ovn_speaker_bgp_peer_flap_count", peer="192.0.2.2") == 0
 
 
+@pytest.mark.on_demand
 @pytest.mark.parametrize(
     ("router", "settings", "reason"),
     [
