@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import argparse
 import ipaddress
-import re
 import subprocess
 import sys
 import time
@@ -12,7 +11,6 @@ import warnings
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from contextlib import contextmanager, suppress
 from dataclasses import dataclass
-from datetime import datetime
 from functools import partial
 from http import HTTPStatus
 from pathlib import Path
@@ -24,7 +22,7 @@ from ovnloom.sandbox.container import Machine
 from ovnloom.sandbox.plan import Plan, management, management6, number_of
 from ovnloom.sandbox.ready import TooLate, until
 from ovnloom.sandbox.settings import RUNTIME
-from tests.e2e import settling
+from tests.e2e import node_logs, settling
 from tests.e2e.api import Api, Json, api_of
 
 AGNHOST = "registry.k8s.io/e2e-test-images/agnhost:2.56"
@@ -33,7 +31,6 @@ TOOLS = "docker.io/ovnloom/ovnloom:dev"  # the product's image: it has Python an
 SYSTEM = "kube-system"
 PORT = 8080
 PATIENCE = 180.0  # seconds: the machine may be busy
-ROUTE_RELOAD = 1.0  # seconds from the start of a series of datagrams, in which a reload of routes can hit it
 IN_A_ROW = 3  # requests that all have to succeed
 SELECTORS = argparse.ArgumentParser(exit_on_error=False)
 SELECTORS.add_argument("-l", "--selector", default="")
@@ -265,24 +262,16 @@ class Cluster:
         return answers.pop().splitlines()
 
     def _datagrams(self, client: Client, request: Sequence[str]) -> list[str]:
-        """Other tests start Pods meanwhile. A loss at that very moment is a known failure: it is reported, and the series begins anew."""
+        """Returns the answers. If the nodes' logs show a known failure at that very moment, it is reported, and the series begins anew."""
         began = time.time()
         try:
             return self.answers(client, request)
         except AssertionError:
-            if not any(abs(moment - began) < ROUTE_RELOAD for moment in self.route_reloads()):
+            limitation = node_logs.limitation_at(self, began)
+            if not limitation:
                 raise
-        warnings.warn(f"known failure tunnel-route-reload: {' '.join(request)}", stacklevel=3)
+        warnings.warn(f"known failure {limitation}: {' '.join(request)}", stacklevel=3)
         return self.answers(client, request)
-
-    def route_reloads(self) -> list[float]:
-        """Returns when a link or a route changed on a node with the userspace datapath: see the limitation tunnel-route-reload."""
-        moments = []
-        for node in self.plan.containers:
-            log = self.on(node, "tail", "-n", "5000", "/var/log/routes.log")
-            for stamp in re.findall(r"(?m)^\[([-\dT:.]+)\]", log):
-                moments.append(datetime.fromisoformat(f"{stamp}Z").timestamp())
-        return moments
 
     def is_blocked(self, client: Client, request: Sequence[str]) -> bool:
         """Runs *request*, which should give up soon, several times at once. Returns whether all fail."""

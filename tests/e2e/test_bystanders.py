@@ -11,6 +11,7 @@ from dataclasses import dataclass
 import pytest
 
 from ovnloom.sdk.names import LOGICAL_SWITCH
+from tests.e2e import node_logs
 from tests.e2e.cluster import SYSTEM, Cluster, Json, Pod, namespace_spec, pod_spec, subnet_spec
 from tests.e2e.paths.probe import DNS_PORT
 from tests.e2e.paths.probes import MAY_BE_LOST, End, Probes, Request
@@ -37,7 +38,7 @@ class Bystanders:
         with self.probes.repeating([*self.local, *self.across], INTERVAL) as sent:
             yield
             self.cluster.settle()
-        reloads = self.cluster.route_reloads()
+        reloads = node_logs.route_reloads(self.cluster)
         lost = []
         for request, at, failure in sent:
             is_known = request in self.across and any(abs(moment - at) < RELOADING for moment in reloads)

@@ -5,12 +5,11 @@ from __future__ import annotations
 import warnings
 from collections.abc import Sequence
 
-from tests.e2e.paths import switch_logs
+from tests.e2e import node_logs
 from tests.e2e.paths.case import Case
 from tests.e2e.paths.probes import Outcome
 from tests.e2e.paths.site import Site
 
-LONGEST_COMMIT = 4.0  # seconds from a packet to the failure of the transaction that has the binding for its next hop
 QUEUED = 4  # first packets on their way at any time
 
 
@@ -18,16 +17,9 @@ def lost_in_a_race(site: Site, results: Sequence[tuple[Case, Outcome]]) -> list[
     """Returns the cases whose packet was lost just before a transaction of a node failed, and warns of each."""
     lost = [(case, outcome.sent_at) for case, outcome in results if case.passes and outcome.failure and not case.violation(outcome)]
     explained = []
-    for failed_at in _failed_commits(site):
-        waiting = [case for case, sent_at in lost if 0 < failed_at - sent_at < LONGEST_COMMIT]
+    for failed_at in node_logs.lost_races(site.cluster):
+        waiting = [case for case, sent_at in lost if 0 < failed_at - sent_at < node_logs.LONGEST_COMMIT]
         explained += waiting[:QUEUED]
     for case in explained:
         warnings.warn(f"known failure mac-binding-race: {case.request.client.name} -> {case.request.address}", stacklevel=1)
     return explained
-
-
-def _failed_commits(site: Site) -> list[float]:
-    moments = []
-    for node in site.cluster.plan.nodes:
-        moments += [moment for moment, _ in switch_logs.lines(site, node, switch_logs.OF_CONTROLLER, switch_logs.LOST_RACE)]
-    return moments

@@ -13,8 +13,9 @@ from random import Random
 
 import pytest
 
+from tests.e2e import node_logs
 from tests.e2e.cluster import Cluster
-from tests.e2e.paths import changes, flows, limitations, policies, switch_logs, traces, verdicts
+from tests.e2e.paths import changes, flows, limitations, policies, traces, verdicts
 from tests.e2e.paths.case import Case, Limitation
 from tests.e2e.paths.model import all_cases
 from tests.e2e.paths.network import Network
@@ -74,7 +75,7 @@ def check_paths(site: Site) -> None:
     wrong = [(cases[index], fault) for index, fault in faults.items()]
     wrong += limitations.unlike_the_manual(site, list(zip(cases, outcomes, strict=True)))
     leaks = site.leaks()
-    assert not wrong and not leaks, "\n".join([report(wrong, cases), "on the wire:", *leaks, *switch_logs.warnings(site, began)])
+    assert not wrong and not leaks, "\n".join([report(wrong, cases), "on the wire:", *leaks, *node_logs.warnings(site.cluster, began)])
 
     results = [(case, outcome) for case, outcome in zip(cases, outcomes, strict=True) if not case.limitation]
     small = [(case, outcome) for case, outcome in results if not case.request.size]  # a trace knows no sizes

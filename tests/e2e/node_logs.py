@@ -1,0 +1,62 @@
+"""What the nodes have logged, to explain a lost packet."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterator
+from datetime import datetime
+from typing import TYPE_CHECKING
+
+if TYPE_CHECKING:
+    from tests.e2e.cluster import Cluster
+
+OF_CONTROLLER, OF_SWITCH, OF_ROUTES = "/var/log/ovn/ovn-controller.log", "/var/log/openvswitch/ovs-vswitchd.log", "/var/log/routes.log"
+STAMP = re.compile(r"\[?(\d{4}-\d\d-\d\dT[\d:.]+)")  # in UTC
+FAILED_COMMIT = "OVNSB commit failed"
+WARNING = rf"\|(?!timeval)[^|]+\|(WARN|ERR)\||{FAILED_COMMIT}"  # timeval only says that the machine is busy
+MOST_WARNINGS = 10  # of each log
+LONGEST_COMMIT = 4.0  # seconds from a packet to the failure of the transaction that has the binding for its next hop
+SERIES = 1.0  # seconds that a few pings or DNS queries take
+
+
+def limitation_at(cluster: Cluster, began: float) -> str:
+    """Returns the row of docs/limitations.md that explains a loss in a series of datagrams that *began* then; empty if none does."""
+    if any(0 < moment - began < LONGEST_COMMIT for moment in lost_races(cluster)):
+        return "mac-binding-race"
+    if any(abs(moment - began) < SERIES for moment in route_reloads(cluster)):
+        return "tunnel-route-reload"
+    return ""
+
+
+def route_reloads(cluster: Cluster) -> list[float]:
+    """Returns when a link or a route changed on a node with the userspace datapath: the limitation tunnel-route-reload."""
+    moments = []
+    for node in cluster.plan.containers:
+        moments += [moment for moment, _ in _lines(cluster, node, OF_ROUTES)]
+    return moments
+
+
+def lost_races(cluster: Cluster) -> list[float]:
+    """Returns when a node's transaction failed, as when another node has inserted its MAC binding: the limitation mac-binding-race."""
+    moments = []
+    for node in cluster.plan.nodes:
+        moments += [moment for moment, _ in _lines(cluster, node, OF_CONTROLLER, FAILED_COMMIT)]
+    return moments
+
+
+def warnings(cluster: Cluster, since: float) -> list[str]:
+    """Returns the last warnings of each switch, under the name of their log."""
+    found = []
+    for node in cluster.plan.nodes:
+        for log in (OF_CONTROLLER, OF_SWITCH):
+            recent = [line for moment, line in _lines(cluster, node, log, WARNING) if moment > since]
+            found += [f"{log} of {node}:", *recent[-MOST_WARNINGS:]]
+    return found
+
+
+def _lines(cluster: Cluster, node: str, log: str, pattern: str = "") -> Iterator[tuple[float, str]]:
+    """Yields the time and the text of each recent line that matches *pattern*."""
+    for line in cluster.on(node, "tail", "-n", "5000", log).splitlines():
+        stamp = STAMP.match(line)
+        if stamp and re.search(pattern, line):
+            yield datetime.fromisoformat(f"{stamp[1]}Z").timestamp(), line
