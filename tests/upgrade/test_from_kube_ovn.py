@@ -30,7 +30,7 @@ from tests.e2e.cluster import SYSTEM, TOOLS, Cluster, Json, Pod, namespace_spec,
 from tests.e2e.multus import GROUP, KIND, multus
 from tests.e2e.test_outages import custom
 from tests.upgrade.kube_ovn import PROVIDER, RELEASE, install_kube_ovn
-from tests.upgrade.traffic import ECHO, ECHO_PORT, Path, Traffic, inside
+from tests.upgrade.traffic import ECHO, ECHO_PORT, Path, Traffic, cluster_ip_paths, inside
 
 pytestmark = pytest.mark.node
 
@@ -141,8 +141,7 @@ def traffic_of(cluster: Cluster) -> Traffic:
 
     paths = {
         "Pod to Pod, by a policy": Path(within["client"], PODS["server"][2]),
-        "ClusterIP": Path(within["stranger"], SERVICE, pings=False, limitation="switch-restart-reset"),
-        "ClusterIP, data from the client only": Path(within["stranger"], SERVICE, pings=False, probe="upload"),
+        **cluster_ip_paths(within["stranger"], SERVICE),
         "ClusterIP, to the client itself": Path(within["client"], SERVICE, pings=False),
         "NodePort": Path(outside, management(2), NODE_PORT, pings=False),
         "natOutgoing": Path(within["client"], management(OUTSIDE)),

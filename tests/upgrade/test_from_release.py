@@ -14,9 +14,10 @@ from ovnloom.sandbox import install
 from ovnloom.sandbox.paths import default_cache
 from ovnloom.sandbox.plan import Options
 from ovnloom.sdk.workloads import TEMPLATE_HASH
-from tests.e2e.cluster import SYSTEM, Cluster, Json
+from tests.e2e.cluster import SYSTEM, TOOLS, Cluster, Json, namespace_spec, pod_spec
 from tests.e2e.test_outages import EGRESS, NAT, OVN, Scene, custom, scene
 from tests.upgrade.released import UPGRADE, Release, build_release, check_after, running
+from tests.upgrade.traffic import ECHO, ECHO_PORT, Traffic, cluster_ip_paths, inside
 
 __all__ = ["scene"]
 pytestmark = pytest.mark.node
@@ -40,6 +41,17 @@ def dns(scene: Scene) -> Iterator[None]:
     scene.cluster.wait("condition=Available", f"deployment/vpc-dns-{OVN}", namespace=SYSTEM)  # 0.1 says Ready too early
     yield
     scene.cluster.delete("vpc-dnses", OVN)
+
+
+@pytest.fixture(scope="module")
+def to_a_service(cluster: Cluster) -> Traffic:
+    spec = {"selector": {"pod": "server"}, "ports": [{"port": ECHO_PORT}]}
+    service = {"apiVersion": "v1", "kind": "Service", "metadata": {"name": "server", "namespace": "shop"}, "spec": spec}
+    cluster.create(namespace_spec("shop"), service)
+    nodes = {"client": "node1", "server": "node2"}
+    client, _ = cluster.run_pods("shop", *(pod_spec("shop", name, node=node, image=TOOLS, command=ECHO) for name, node in nodes.items()))
+    address = cluster.get("service", "server", "shop")["spec"]["clusterIP"]
+    return Traffic(cluster, cluster_ip_paths(inside(cluster, client), address))
 
 
 def templates(cluster: Cluster) -> dict[str, Json]:
@@ -74,10 +86,11 @@ def switch_to(scene: Scene, tag: str, *helm: str, connected: tuple[str, ...] = (
 
 
 @pytest.mark.usefixtures("dns")
-def test_upgrade(scene: Scene) -> None:
+def test_upgrade(scene: Scene, to_a_service: Traffic) -> None:
     before = templates(scene.cluster)
     assert len(before) == 3, list(before)
-    switch_to(scene, "dev", *UPGRADE)
+    with to_a_service.running():
+        switch_to(scene, "dev", *UPGRADE)
     assert templates(scene.cluster) == before, "a change of a template replaces the Pods"
 
 

@@ -50,6 +50,14 @@ def inside(cluster: Cluster, pod: Pod) -> Place:
     return lambda *argv: cluster.exec_argv(obj, argv)
 
 
+def cluster_ip_paths(source: Place, address: str) -> dict[str, Path]:
+    """Returns two connections to a ClusterIP. The second one has to survive a restart of the client's switch."""
+    return {
+        "ClusterIP": Path(source, address, pings=False, limitation="switch-restart-reset"),
+        "ClusterIP, data from the client only": Path(source, address, pings=False, probe="upload"),
+    }
+
+
 @dataclass
 class Traffic:
     """*forbidden* has a sender and a receiver for each name. *figures* is filled when ``running`` ends."""
