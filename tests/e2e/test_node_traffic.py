@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
+from contextlib import ExitStack
 
 import pytest
 
@@ -49,16 +50,16 @@ def web(cluster: Cluster) -> Iterator[None]:
 def dropping(cluster: Cluster, request: pytest.FixtureRequest) -> Iterator[None]:
     """On node1, as Docker does it."""
     programs = [str(request.param), str(request.param).replace("iptables", "ip6tables")]
-    for program in programs:
-        cluster.on("node1", program, "-P", "FORWARD", "DROP")
-    # the old iptables tells nobody: Docker makes its bridge right after
-    cluster.on("node1", "ip", "link", "add", "docker0", "type", "bridge")
-    cluster.on("node1", "ip", "address", "add", "172.17.0.1/16", "dev", "docker0")
-    cluster.settle()
-    yield
-    cluster.on("node1", "ip", "link", "delete", "docker0")
-    for program in programs:
-        cluster.on("node1", program, "-P", "FORWARD", "ACCEPT")
+    with ExitStack() as undo:
+        for program in programs:  # the agent takes the lock of iptables-legacy as soon as it sees a table
+            cluster.on("node1", program, "--wait", "-P", "FORWARD", "DROP")
+            undo.callback(cluster.on, "node1", program, "--wait", "-P", "FORWARD", "ACCEPT")
+        # the old iptables tells nobody: Docker makes its bridge right after
+        cluster.on("node1", "ip", "link", "add", "docker0", "type", "bridge")
+        undo.callback(cluster.on, "node1", "ip", "link", "delete", "docker0")
+        cluster.on("node1", "ip", "address", "add", "172.17.0.1/16", "dev", "docker0")
+        cluster.settle()
+        yield
 
 
 def test_a_firewall_that_drops_by_default(cluster: Cluster, pods: dict[str, Pod], web: None, dropping: None) -> None:
