@@ -28,6 +28,7 @@ from ovnloom.core.desired.host import (
     MAIN_TABLE,
     Address,
     Forwarded,
+    ForwardedEndpoints,
     HostState,
     Link,
     NftRule,
@@ -91,7 +92,7 @@ class Host:
         self._text = ""  # of the table, as rendered
         self._table = ""  # ``_text`` without the rules that nft refuses
         self._refused_rules: list[str] = []  # those that nft refuses
-        self._forwarded = self._legacy = frozenset[str]()
+        self._forwarded = self._endpoints = self._legacy = frozenset[str]()
         self._nftables = nftables.NftTables(f"inet {nft.TABLE}")
         self._notifications = Notifications(self.changed, self._firewall_changed, self._rulesets_changed)
         self._seen: object = None  # of the switch, what concerns the node itself
@@ -299,8 +300,10 @@ class Host:
         rules = [v for v in values if isinstance(v, NftSet | NftRule)]
         text = nft.render(rules)
         forwarded = frozenset(v.link for v in values if isinstance(v, Forwarded))
+        endpoints = frozenset(v.block for v in values if isinstance(v, ForwardedEndpoints))
         legacy = forwarding.legacy_tables()  # nobody tells when one is made
-        if (text, forwarded, legacy) == (self._text, self._forwarded, self._legacy) and not self._firewall_dirty:
+        is_written = (text, forwarded, endpoints, legacy) == (self._text, self._forwarded, self._endpoints, self._legacy)
+        if is_written and not self._firewall_dirty:
             return
         if text != self._text:
             self._table, self._refused_rules = await netns.in_new(partial(self._acceptable, rules, self._needed(rules)))
@@ -310,10 +313,10 @@ class Host:
             if await netns.in_thread(lambda: self._nftables.apply(self._table)):
                 self.firewall_writes += 1
                 log.info("firewall.written", rules=text.count("masquerade"))
-            self._notifications.chains = await forwarding.allow_forwarding(forwarded)
+            self._notifications.chains = await forwarding.allow_forwarding(forwarded, endpoints)
             if forwarded and not self._forwarded:  # the node's port is there, and with it our rules
                 await netns.in_thread(inherited_rules.remove)
-            self._forwarded, self._legacy = forwarded, legacy
+            self._forwarded, self._endpoints, self._legacy = forwarded, endpoints, legacy
         except OSError:
             self._firewall_dirty = True  # until the write has succeeded
             raise

@@ -192,6 +192,20 @@ class Forwarded:
         return f"forwarded {self.link}"
 
 
+@dataclass(frozen=True, slots=True)
+class ForwardedEndpoints:
+    """A CIDR of Service endpoints that the node reaches through no ``Forwarded`` device.
+
+    The node forwards the connections that it has translated to them (DNAT), as for a NodePort, even if another firewall drops by default.
+    """
+
+    block: str
+
+    @property
+    def key(self) -> str:
+        return f"forwarded endpoints {self.block}"
+
+
 # The base chains of our nftables table. kube-proxy masquerades between ``early`` and ``postrouting``.
 CHAINS: Mapping[str, str] = {
     "prerouting": "type nat hook prerouting priority dstnat",
@@ -351,6 +365,7 @@ HostState: TypeAlias = (
     | Translation
     | SourceTranslation
     | Forwarded
+    | ForwardedEndpoints
     | OvsPort
     | OvsExternalId
     | TunnelAddress

@@ -7,8 +7,8 @@ from collections.abc import Iterable
 from ovnloom.plugins.underlay.model import PROVIDER_NETWORKS, VLANS
 from ovnloom.plugins.underlay.node_report import report_uplinks
 from ovnloom.plugins.underlay.settings import UnderlayConfig
-from ovnloom.sdk import Kind, Node, Object, Plugin, View, hookimpl
-from ovnloom.sdk.node import HostState, NodeWorker, Uplink
+from ovnloom.sdk import SUBNETS, Kind, Node, Object, Plugin, View, hookimpl
+from ovnloom.sdk.node import ForwardedEndpoints, HostState, NodeWorker, Uplink
 
 UNTAGGED = 0
 
@@ -22,6 +22,16 @@ class UnderlayAgent(Plugin):
 
     @hookimpl
     def node_state(self, node: Node, view: View) -> Iterable[HostState]:
+        yield from self._uplinks(node, view)
+        yield from self._endpoints(view)
+
+    def _endpoints(self, view: View) -> Iterable[HostState]:
+        """kube-proxy sends connections to Pods on a VLAN through the node's own NICs, where a host firewall would drop them."""
+        for subnet in view.list(SUBNETS):
+            if subnet.spec.vlan and subnet.spec.vpc in ("", self.cluster.router):
+                yield from (ForwardedEndpoints(str(block)) for block in subnet.applied_blocks)
+
+    def _uplinks(self, node: Node, view: View) -> Iterable[HostState]:
         """Oldest network first: if two name the same NIC, the first one gets it."""
         networks = [network for network in view.list(PROVIDER_NETWORKS) if network.includes(node)]
         for network in sorted(networks, key=lambda network: (network.metadata.creation_timestamp or "", network.metadata.name)):

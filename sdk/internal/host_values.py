@@ -13,6 +13,7 @@ from ovnloom.core.base.net import Network, address, network
 from ovnloom.core.desired.host import (
     CHAINS,
     Address,
+    ForwardedEndpoints,
     HostState,
     NftRule,
     NftSet,
@@ -56,7 +57,7 @@ def _checked(value: HostState) -> HostState:
             blocks(decoded)
         case NftRule(chain) if chain not in CHAINS:
             raise ValueError(f"there is no chain {chain}; use one of {', '.join(CHAINS)}")
-        case Address(_, block) | SourceTranslation(block):
+        case Address(_, block) | SourceTranslation(block) | ForwardedEndpoints(block):
             network(block)
         case OneArmedRouter(addresses=addresses, gateways=gateways):
             for block in addresses:

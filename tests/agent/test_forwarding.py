@@ -1,8 +1,9 @@
-"""What other firewalls drop by default gets past them if it is from or to the node's port."""
+"""What other firewalls drop by default gets past them if it is from or to the node's port, or the node has translated it to a VLAN."""
 
 from __future__ import annotations
 
 import os
+import re
 import shutil
 import subprocess
 from pathlib import Path
@@ -114,7 +115,8 @@ def old_iptables(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     need_node()
     root = root_folder()
     if not shutil.which("iptables-legacy"):
-        for program in (f"{name}{part}" for name in forwarding.LEGACY for part in ("", "-save", "-restore")):
+        names = (*forwarding.LEGACY, *forwarding.IPTABLES_NFT.values())
+        for program in (f"{name}{part}" for name in names for part in ("", "-save", "-restore")):
             script = f'#!/bin/sh\nexec unshare -m sh -c \'mount -t tmpfs t {root}/run; exec chroot {root} {program} "$@"\' - "$@"\n'
             (tmp_path / program).write_text(script)
             (tmp_path / program).chmod(0o755)
@@ -133,5 +135,47 @@ async def test_the_old_iptables(old_iptables: None) -> None:
             rules = sh("iptables-legacy", "-S", "FORWARD").splitlines()[1:]
             ours = sorted(" ".join(("-A", "FORWARD", *rule)) for rule in forwarding.legacy_rules(["ovn0"]))
             assert (rules[0], sorted(rules[1:3])) == ("-A FORWARD -i eth7 -j DROP", ours) and "REJECT" in rules[3] and len(rules) == 4
+
+    await netns.in_new(work)
+
+
+OFFICE, SHOP, OFFICE6 = "172.28.10.0/24", "172.28.20.0/24", "fd00:172:28:10::/64"
+
+
+@pytest.mark.parametrize("program", ["iptables-legacy", "iptables-nft", "ip6tables-legacy", "ip6tables-nft"])
+async def test_iptables_gets_rules_for_endpoints_that_it_can_list(old_iptables: None, program: str) -> None:
+    def endpoints_after(*blocks: str) -> list[str]:
+        assert not any(forwarding.open_nftables(["ovn0"], blocks).values())
+        forwarding.open_legacy(["ovn0"], blocks)
+        *accepting, last = sh(program, "-S", "FORWARD").splitlines()[1:]
+        assert "REJECT" in last and sum("ovn0" in rule for rule in accepting) == 2
+        return re.findall(r"--ctstate DNAT --ctreplsrc (\S+)", "\n".join(accepting))
+
+    def work() -> None:
+        sh(program, "-A", "FORWARD", "-j", "REJECT")
+        of_family = [OFFICE6] if program.startswith("ip6") else [OFFICE, SHOP]
+        for _ in range(2):
+            assert sorted(endpoints_after(OFFICE, SHOP, OFFICE6)) == of_family
+        assert endpoints_after(OFFICE, OFFICE6) == of_family[:1]
+        assert not endpoints_after()
+
+    await netns.in_new(work)
+
+
+@pytest.mark.parametrize(("chain", "blocks"), [("inet own forward", [OFFICE, OFFICE6]), ("ip filter FORWARD", [OFFICE])])
+async def test_nftables_gets_rules_for_endpoints_once(old_iptables: None, chain: str, blocks: list[str]) -> None:
+    """The second chain has the name of one of iptables, which cannot read its rule."""
+
+    def work() -> None:
+        nftables.run("add", "table", *chain.split()[:2])
+        nftables.run("-f", "-", text=f"add chain {chain} {{ type filter hook forward priority 0; policy drop; }}")
+        nftables.run("-f", "-", text=f"add rule {chain} ct state established accept")
+        forwarding.open_nftables([], [OFFICE, OFFICE6])
+        written = sh("nft", "--handle", "list", "ruleset")
+        assert re.findall(r"ct status dnat ct reply ip6? saddr (\S+) accept", written) == blocks
+        forwarding.open_nftables([], [OFFICE, OFFICE6])
+        assert sh("nft", "--handle", "list", "ruleset") == written
+        forwarding.open_nftables([])
+        assert rules(chain) == ["ct state established accept"]
 
     await netns.in_new(work)

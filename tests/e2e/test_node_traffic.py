@@ -3,12 +3,12 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
-from contextlib import ExitStack
 
 import pytest
 
 from ovnloom.sandbox.plan import OUTSIDE, management, management6
 from tests.e2e.cluster import AGNHOST, PORT, Cluster, Json, Pod, curl, namespace_spec, pod_spec
+from tests.e2e.host_firewall import firewall_that_drops
 
 NAMESPACE = "e2e-node-traffic"
 NODE_PORT = 30711
@@ -48,17 +48,7 @@ def web(cluster: Cluster) -> Iterator[None]:
 
 @pytest.fixture(params=["iptables-nft", "iptables-legacy"])
 def dropping(cluster: Cluster, request: pytest.FixtureRequest) -> Iterator[None]:
-    """On node1, as Docker does it."""
-    programs = [str(request.param), str(request.param).replace("iptables", "ip6tables")]
-    with ExitStack() as undo:
-        for program in programs:  # the agent takes the lock of iptables-legacy as soon as it sees a table
-            cluster.on("node1", program, "--wait", "-P", "FORWARD", "DROP")
-            undo.callback(cluster.on, "node1", program, "--wait", "-P", "FORWARD", "ACCEPT")
-        # the old iptables tells nobody: Docker makes its bridge right after
-        cluster.on("node1", "ip", "link", "add", "docker0", "type", "bridge")
-        undo.callback(cluster.on, "node1", "ip", "link", "delete", "docker0")
-        cluster.on("node1", "ip", "address", "add", "172.17.0.1/16", "dev", "docker0")
-        cluster.settle()
+    with firewall_that_drops(cluster, "node1", request.param):
         yield
 
 

@@ -15,14 +15,17 @@ from ovnloom.sandbox import datacentre
 from ovnloom.sandbox.command import run
 from ovnloom.sandbox.paths import CHECKOUT
 from ovnloom.sandbox.plan import GATEWAY, OUTSIDE
+from ovnloom.sdk.names import LOGICAL_SWITCH
 from tests.conventions import repository
-from tests.e2e.cluster import TOOLS, Cluster, Pod, curl, namespace_spec, pod_spec, subnet_spec
+from tests.e2e.cluster import AGNHOST, PORT, TOOLS, Cluster, Pod, curl, namespace_spec, pod_spec, subnet_spec
+from tests.e2e.host_firewall import firewall_that_drops
 from tests.e2e.stream import Stream
 
 EXAMPLE = repository.sections(repository.text("plugins/underlay/README.md"))["Example"]
 OFFICE, NIC, BRIDGE = "desks", "eth2", "br-net1"  # as the README has them
 NAMESPACE, SUBNET = "e2e-vlans", "e2e-tills"
 VLAN_20 = {"apiVersion": "kubeovn.io/v1", "kind": "Vlan", "metadata": {"name": "e2e-shop"}, "spec": {"id": 20, "provider": "net1"}}
+NODE_PORT = 30721
 NIC_MTU, OVERLAY_MTU = 1500, 1380  # with tunnels of either family
 
 
@@ -102,6 +105,8 @@ def remove(cluster: Cluster) -> None:
 
 def test_the_gateway_leads_to_other_vlans_and_nodes(scene: Scene) -> None:
     nodes = [scene.cluster.node_address("node3", family) for family in scene.cluster.families]
+    scene.from_pod(scene.till, [*scene.desk.addresses.values()], OVERLAY_MTU)
+    scene.cluster.settle()  # larger replies of the desk are fragments, which need the router's next hop: the limitation first-fragments
     said = scene.from_pod(scene.till, [*scene.host(10), *scene.desk.addresses.values(), *nodes])
     assert "ttl=64" not in said, "by a router, or by two"
 
@@ -142,6 +147,19 @@ def test_interconnection(scene: Scene) -> None:
     scene.from_pod(scene.desk, [*scene.overlay.addresses.values()], OVERLAY_MTU)
     for address in scene.cluster.get("service", "a", "default")["spec"]["clusterIPs"]:
         assert all(scene.cluster.answers(scene.desk, curl(address, 80, "hostname")))
+
+
+def test_a_node_port_behind_a_firewall_that_drops_by_default(scene: Scene) -> None:
+    """The node forwards these connections from NIC to NIC."""
+    cluster = scene.cluster
+    ports = [{"port": 80, "targetPort": PORT, "nodePort": NODE_PORT}]
+    spec = {"selector": {"pod": "shop"}, "ipFamilyPolicy": "PreferDualStack", "ports": ports, "type": "NodePort"}
+    cluster.create({"apiVersion": "v1", "kind": "Service", "metadata": {"name": "shop", "namespace": NAMESPACE}, "spec": spec})
+    cluster.run_pods(NAMESPACE, pod_spec(NAMESPACE, "shop", node="node2", image=AGNHOST, notes={LOGICAL_SWITCH: SUBNET}))
+    cluster.settle(NAMESPACE)
+    with firewall_that_drops(cluster, "node3", "iptables-nft"):
+        for family in cluster.families:
+            assert cluster.hostname("out", cluster.node_address("node3", family), NODE_PORT) == "shop"
 
 
 def test_nics_are_as_before_when_the_network_is_deleted(scene: Scene, nics: dict[str, str]) -> None:

@@ -40,6 +40,7 @@ mkdir -p /run/openvswitch/pod-ports; touch /run/openvswitch/pod-ports/abcdef0123
 nft add table inet ovnloom; nft add table inet other
 nft 'add chain inet other f { type filter hook forward priority 0; policy drop; }'
 nft add rule inet other f iifname ovn0 accept comment '"ovnloom"'; nft add rule inet other f iifname ovn1 accept
+iptables-nft -A FORWARD -m conntrack --ctstate DNAT --ctreplsrc 172.28.10.0/24 -m comment --comment ovnloom -j ACCEPT
 sed 's#^HOST = .*#HOST = Path("/tmp/host")#' /mnt/cleanup-node.py > /tmp/cleanup.py
 """
 
@@ -62,7 +63,8 @@ def test_a_node_is_as_before(node: Node) -> None:
     assert [node.addresses("tun0"), box.shell(state)] == before
     left = sorted(box.shell("find -L /tmp/host -type f -o -type s").split())
     assert left == ["/tmp/host/cni-bin/portmap", "/tmp/host/cni-conf/10-other.conf"]
-    assert box.shell("nft list tables") == "table inet other"
+    assert box.shell("nft list tables") == "table inet other\ntable ip filter"
+    assert box.shell("iptables-nft -S FORWARD") == "-P FORWARD ACCEPT"
     rules = box.shell("nft list ruleset")
     assert 'iifname "ovn1" accept' in rules and "ovn0" not in rules
     assert box.shell("python3 /tmp/cleanup.py").splitlines()[-1] == "clean"  # and once more

@@ -164,10 +164,18 @@ def leave_firewalls() -> None:
     for rule in (entry.get("rule", {}) for entry in json.loads(listed or "{}").get("nftables", ())):
         if rule.get("comment") == "ovnloom":
             run("nft", "delete", "rule", rule["family"], rule["table"], rule["chain"], "handle", str(rule["handle"]))
+    leave_iptables("iptables-nft")
+    leave_iptables("ip6tables-nft")
     for program, tables in (("iptables-legacy", "ip_tables_names"), ("ip6tables-legacy", "ip6_tables_names")):
         if (names := Path("/proc/net", tables)).exists() and "filter" in names.read_text().split():
-            for option in ("-i", "-o"):
-                run(program, "-w", "10", "-D", "FORWARD", option, "ovn0", "-m", "comment", "--comment", "ovnloom", "-j", "ACCEPT")
+            leave_iptables(program)
+
+
+def leave_iptables(program: str) -> None:
+    listed = subprocess.run([program, "-w", "10", "-S", "FORWARD"], capture_output=True, text=True, check=False).stdout
+    for rule in listed.splitlines():
+        if rule.endswith(" --comment ovnloom -j ACCEPT"):
+            run(program, "-w", "10", "-D", *rule.split()[1:])
 
 
 def remove_files(folder: str) -> None:
