@@ -14,7 +14,7 @@ from typing import Any
 
 import structlog
 
-from ovnloom.agent import conflist, fragments, hairpin, nat_announcements, ovs, server, stale_connections
+from ovnloom.agent import conflist, fragments, hairpin, nat_announcements, ovs, server
 from ovnloom.agent.attach import Attaching
 from ovnloom.agent.attachment import PublishedAttachment
 from ovnloom.agent.cni import CniHandler
@@ -39,6 +39,7 @@ from ovnloom.agent.pod_state import PodStates
 from ovnloom.agent.port_backup import PortBackup
 from ovnloom.agent.ra_guard import RaGuard, mark_older_ports
 from ovnloom.agent.request import CONFIGURATION, FAILED, TRY_AGAIN, CniError, Request
+from ovnloom.agent.stale_connections import StaleConnections
 from ovnloom.agent.traffic import marked
 from ovnloom.agent.uplink.uplinks import Uplinks
 from ovnloom.core.base.errors import Invalid
@@ -122,6 +123,7 @@ class Agent:
         self.caches: dict[str, Cache[Any]] = {NODES.resource: self.nodes, SUBNETS.resource: self.subnets, PODS.resource: self.pods}
         self.caches |= {name: Cache(kind, self._object_changed) for name, kind in self._plugin_kinds.kinds.items()}
         self.switch = Switch(options.ovs_socket)
+        self.stale_connections = StaleConnections(self.switch)
         self.pod_states = PodStates(
             lambda: self._plugins,
             self.switch,
@@ -221,6 +223,10 @@ class Agent:
         await self.host.applied()
         await self.pod_networks.applied()
         await self.gateways.applied()
+
+    async def _sync(self) -> None:
+        await self.applied()
+        await self.stale_connections.deleted()
 
     # the desired state of the node
 
@@ -349,9 +355,7 @@ class Agent:
         async with AsyncExitStack() as stack, asyncio.TaskGroup() as tasks:
             callers = Callers(self.client) if self._options.secure else None
             await stack.enter_async_context(
-                health.serving(
-                    self._options.port, self._not_ready, self._options.addresses, callers, self._plugin_metrics.text, self.applied
-                )
+                health.serving(self._options.port, self._not_ready, self._options.addresses, callers, self._plugin_metrics.text, self._sync)
             )
             self.switch.start()
             stack.push_async_callback(self.switch.stop)
@@ -366,7 +370,7 @@ class Agent:
             tasks.create_task(RaGuard(self.switch).run())
             tasks.create_task(fragments.run(self.switch))
             tasks.create_task(hairpin.run(self.switch))
-            tasks.create_task(stale_connections.run(self.switch))
+            tasks.create_task(self.stale_connections.run())
             tasks.create_task(nat_announcements.run(self.switch))
             tasks.create_task(NodeAnnotations(self.client, self.nodes, self._options.node_name, self.switch, self.host, self.objects).run())
             self.host.changes.listen(self.objects.changed)

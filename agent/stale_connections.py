@@ -2,7 +2,8 @@
 
 The datapath keeps the translation of a connection, or the lack of one, for as long as it is used. So a UDP flow would stay with the former
 target of an address for good, or never reach the first one. OVN deletes connections only for backends that go, and too early: until the
-switch has revalidated its cached flows, the next packet makes the same connection again.
+switch has revalidated its cached flows, the next packet makes the same connection again. So the agent deletes them after that, and then
+no more: a deletion for a new VIP also hits the valid connections that lead there through a source NAT or a policy on this node.
 
 The flows of the bridge tell of a change, and only on the nodes that can have such connections. Each stateful source NAT has a flow for
 untracked packets, as hardly anything else does, and each backend has one that detects hairpins.
@@ -18,19 +19,21 @@ import re
 import socket
 import struct
 from collections import Counter
-from collections.abc import Iterator
-from itertools import islice, product
+from collections.abc import Callable, Iterable, Iterator
+from itertools import islice
 from typing import NamedTuple
 
 from ovnloom.agent.flow_keeper import monitor_flows
 from ovnloom.agent.fragments import CHK_LB_HAIRPIN
 from ovnloom.agent.ovs import Switch
+from ovnloom.agent.uplink import vswitchd
+from ovnloom.core.base.wait import Signal
 from ovnloom.sdk.flow_monitor import ADDED, REMOVED, Pattern, Send, Update
-from ovnloom.sdk.openflow import EXPERIMENTER, Bits, tlv
+from ovnloom.sdk.openflow import ECHO_REQUEST, EXPERIMENTER, Bits, tlv
 
 # Each deletion walks the datapath's whole table. If more changes at once, a gateway port has moved or the node has joined a Vpc.
 MOST_AT_ONCE = 100
-_REVALIDATED = (0.3, 1.0, 4.0)  # seconds after a change, on an idle, a busy and an overloaded switch
+_LONGEST_REVALIDATION = 4.0  # seconds, on an overloaded switch
 _NICIRA, _CT_FLUSH = 0x2320, 32
 _ORIGINAL, _REPLY, _MARK, _MARK_MASK = 0, 1, 3, 4  # properties of that message
 _SOURCE, _DESTINATION, _SOURCE_PORT, _DESTINATION_PORT = range(4)  # of its tuples
@@ -93,7 +96,7 @@ class _Groups:
         vip = Backend(address, port, address, port)
         if before and vip not in (vips := self._released.setdefault(before, set())):
             vips.add(vip)
-            asyncio.get_running_loop().call_later(_REVALIDATED[-1], vips.discard, vip)
+            asyncio.get_running_loop().call_later(_LONGEST_REVALIDATION, vips.discard, vip)
         if now:
             self._taken.add((now, vip))
 
@@ -106,8 +109,10 @@ class _Groups:
 class _Targets:
     """It starts without a memory: a new switch has no flows yet, but its connections are valid."""
 
-    def __init__(self, send: Send) -> None:
-        self._send = send
+    def __init__(self, send: Send, changed: Callable[[], None]) -> None:
+        self.due: set[Target] = set()  # stale, and waiting for the switch to revalidate
+        self.echoes = 0  # that the switch has answered
+        self._send, self._changed = send, changed
         self._by_flow: dict[bytes, Target] = {}
         self._flows: Counter[Target] = Counter()  # of each target
         self._users: dict[Target, set[Target]] = {}  # of each VIP and external address
@@ -130,12 +135,19 @@ class _Targets:
         foreign = ((former, backend) for former, vip in self._groups.reused() for backend in self._users.get(vip, ()))
         strays: list[Target] = [backend.behind(former) for former, backend in islice(foreign, MOST_AT_ONCE) if isinstance(backend, Backend)]
         for some in (strays, *([target for target in stale if isinstance(target, kind)] for kind in (Translation, Backend))):
-            for target, delay in product(some, _REVALIDATED) if len(some) <= MOST_AT_ONCE else ():
-                asyncio.get_running_loop().call_later(delay, self._delete, target)
+            if len(some) <= MOST_AT_ONCE:
+                self.due.update(some)
+        self.echoes += 1
+        self._changed()
 
-    def _delete(self, target: Target) -> None:
-        for deletion in _deletions(target) if self._is_stale(target) else ():
-            self._send(EXPERIMENTER, deletion)
+    def request_echo(self) -> None:
+        self._send(ECHO_REQUEST, b"")
+
+    def delete(self, targets: Iterable[Target]) -> None:
+        """Deletes the connections of those *targets* that are still stale."""
+        for target in filter(self._is_stale, targets):
+            for deletion in _deletions(target):
+                self._send(EXPERIMENTER, deletion)
 
     def _is_stale(self, target: Target) -> bool:
         """The connections of a block cannot be told from others with the same external address."""
@@ -153,9 +165,59 @@ class _Targets:
                 del self._users[shared]
 
 
-async def run(switch: Switch) -> None:
-    """Runs until cancelled."""
-    await monitor_flows(switch, "stale connections", _PATTERNS, _Targets)
+class StaleConnections:
+    """Follows the flows of the bridge, and deletes the connections that a change has made stale."""
+
+    def __init__(self, switch: Switch) -> None:
+        self._switch = switch
+        self._changes = Signal()
+        self._targets: _Targets | None = None  # of the current OpenFlow connection
+        self._deleting = False
+        self._echo_lock = asyncio.Lock()
+
+    async def run(self) -> None:
+        """Runs until cancelled."""
+        async with asyncio.TaskGroup() as tasks:
+            tasks.create_task(monitor_flows(self._switch, "stale connections", _PATTERNS, self._connected))
+            tasks.create_task(self._delete_when_due())
+
+    async def deleted(self) -> None:
+        """Waits until no deletion is pending for the flows that the bridge has now."""
+        await self._round_trip()
+        await self._changes.wait_until(lambda: not self._deleting and not self._has_due())
+        await self._round_trip()
+
+    def _connected(self, send: Send) -> _Targets:
+        self._targets = _Targets(send, self._changes.changed)
+        return self._targets
+
+    def _has_due(self) -> bool:
+        return bool(self._targets and self._targets.due)
+
+    async def _delete_when_due(self) -> None:
+        while True:
+            await self._changes.wait_until(self._has_due)
+            targets = self._targets
+            assert targets
+            due, targets.due = targets.due, set()
+            self._deleting = True
+            for _ in range(2):  # the first round usually follows the change, but may have begun before it
+                await vswitchd.wait_for_revalidator(self._switch)
+                targets.delete(due)
+            self._deleting = False
+            self._changes.changed()
+
+    async def _round_trip(self) -> None:
+        """Waits until the switch has handled what was sent to it, and has reported all changes up to then."""
+        async with self._echo_lock:
+            for _ in range(2):  # the first answer may be to a request of the flow monitor
+                await self._echo()
+
+    async def _echo(self) -> None:
+        if targets := self._targets:
+            before = targets.echoes
+            targets.request_echo()
+            await self._changes.wait_until(lambda: targets.echoes > before or targets is not self._targets)
 
 
 def _deletions(gone: Target) -> Iterator[bytes]:

@@ -9,16 +9,21 @@ from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager, suppress
 from pathlib import Path
 
+import structlog
+
 from ovnloom.agent.ovs import Switch, SwitchError
 from ovnloom.agent.uplink import patience
 from ovnloom.core.ovn import remote
 from ovnloom.sdk import openflow
+
+log = structlog.get_logger()
 
 MAX_AWAY = 10.0  # seconds without ovs-vswitchd or its database, after which it counts as lost
 MAX_SILENT = 30.0  # the same if it is connected and does not answer: it may only be starved
 MAX_HANDOVER = 120.0  # the same while one ovs-ovn Pod hands over to the next
 HANDOVER = "handover"  # the file beside the database's socket by which start-ovs.sh says so
 KEEPALIVE = 2.0  # seconds between echo requests
+_REVALIDATOR_TRIES, _REVALIDATOR_PAUSE = 4, 0.5  # seconds after each
 _DATABASE = _TABLE = "Open_vSwitch"
 
 
@@ -103,3 +108,21 @@ async def wait_until_current(endpoint: str, seconds: float) -> None:
             await remote.transact(endpoint, _DATABASE, [wait], None)
             return
     raise SwitchAway("the switch does not apply its database: are ovs-vswitchd and ovsdb-server running?")
+
+
+async def wait_for_revalidator(switch: Switch) -> None:
+    """Waits until ovs-vswitchd next completes a pass over its cached flows.
+
+    If it cannot tell, as with bridges on two datapaths, this takes two seconds, which is enough unless it is overloaded.
+    """
+    folder = database_socket(switch).parent
+    reason = ""
+    for _ in range(_REVALIDATOR_TRIES):
+        try:
+            pid = int((folder / "ovs-vswitchd.pid").read_text())
+            await remote.control(f"{folder}/ovs-vswitchd.{pid}.ctl", "revalidator/wait")
+            return
+        except (OSError, ValueError) as error:
+            reason = str(error)
+        await asyncio.sleep(_REVALIDATOR_PAUSE)
+    log.warning("switch.revalidation_unknown", reason=reason)

@@ -76,6 +76,11 @@ class Node:
     def endpoint(self) -> str:
         return f"unix:{self.home}/db.sock"
 
+    @property
+    def control_socket(self) -> str:
+        pid = (self.home / "ovs-vswitchd.pid").read_text().strip()
+        return f"{self.home}/ovs-vswitchd.{pid}.ctl"
+
     def _words(self, words: tuple[str, ...]) -> list[str]:
         return [*self._entry, *words]
 
@@ -92,7 +97,7 @@ class Node:
         return self.run("ovs-vsctl", f"--db={self.endpoint}", "-t", "60", *words).strip()
 
     def appctl(self, *words: str) -> str:
-        return self.run("ovs-appctl", "-T", "60", "-t", f"{self.home}/vswitchd.ctl", *words)
+        return self.run("ovs-appctl", "-T", "60", "-t", self.control_socket, *words)
 
     def start_database(self) -> None:
         database = self.home / "conf.db"
@@ -103,7 +108,7 @@ class Node:
         self.vsctl("--no-wait", "init")
 
     def start_switch(self) -> None:
-        self.spawn("ovs-vswitchd", "ovs-vswitchd", f"--unixctl={self.home}/vswitchd.ctl", self.endpoint)
+        self.spawn("ovs-vswitchd", "ovs-vswitchd", "--pidfile", "--overwrite-pidfile", self.endpoint)
         ids = {"system-id": "chassis-1", "ovn-encap-ip": "192.0.2.1", "ovn-encap-type": "geneve"}
         ids["ovn-bridge-datapath-type"] = self.datapath
         self.vsctl("set", "Open_vSwitch", ".", QUICK_REVALIDATION, *(f"external_ids:{key}={value}" for key, value in ids.items()))

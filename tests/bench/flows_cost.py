@@ -61,7 +61,7 @@ def recomputes(seen: Observed) -> int:
 
 def misses(seen: Observed) -> int:
     """Packets for which the datapath had no flow."""
-    return int(re.findall(r"missed:(\d+)", seen.node.run("ovs-appctl", "-t", f"{seen.node.home}/vswitchd.ctl", "dpctl/show"))[0])
+    return int(re.findall(r"missed:(\d+)", seen.node.run("ovs-appctl", "-t", seen.node.control_socket, "dpctl/show"))[0])
 
 
 async def test_cost(bed: Bed) -> None:
@@ -79,7 +79,7 @@ async def test_cost(bed: Bed) -> None:
                 await asyncio.wait([seen.tasks[0]])
                 if sampling:
                     seen.tasks[0] = asyncio.create_task(seen.sampler.run())
-                seen.node.run("ovs-appctl", "-t", f"{seen.node.home}/vswitchd.ctl", "dpctl/flush-conntrack")
+                seen.node.run("ovs-appctl", "-t", seen.node.control_socket, "dpctl/flush-conntrack")
                 await asyncio.sleep(1)  # not measured: the switch revalidates its cache
                 total, missed = seen.collector.total, misses(seen)
                 output, _ = await (await start(seen, "web", CLIENT, seen.live.address("db"), str(SECONDS))).communicate()

@@ -15,14 +15,11 @@ STAMP = re.compile(r"\[?(\d{4}-\d\d-\d\dT[\d:.]+)")  # in UTC
 FAILED_COMMIT = "OVNSB commit failed"
 WARNING = rf"\|(?!timeval)[^|]+\|(WARN|ERR)\||{FAILED_COMMIT}"  # timeval only says that the machine is busy
 MOST_WARNINGS = 10  # of each log
-LONGEST_COMMIT = 4.0  # seconds from a packet to the failure of the transaction that has the binding for its next hop
 SERIES = 1.0  # seconds that a few pings or DNS queries take
 
 
 def limitation_at(cluster: Cluster, began: float) -> str:
     """Returns the row of docs/limitations.md that explains a loss in a series of datagrams that *began* then; empty if none does."""
-    if any(0 < moment - began < LONGEST_COMMIT for moment in lost_races(cluster)):
-        return "mac-binding-race"
     if any(abs(moment - began) < SERIES for moment in route_reloads(cluster)):
         return "tunnel-route-reload"
     return ""
@@ -33,14 +30,6 @@ def route_reloads(cluster: Cluster) -> list[float]:
     moments = []
     for node in cluster.plan.containers:
         moments += [moment for moment, _ in _lines(cluster, node, OF_ROUTES)]
-    return moments
-
-
-def lost_races(cluster: Cluster) -> list[float]:
-    """Returns when a node's transaction failed, as when another node has inserted its MAC binding: the limitation mac-binding-race."""
-    moments = []
-    for node in cluster.plan.nodes:
-        moments += [moment for moment, _ in _lines(cluster, node, OF_CONTROLLER, FAILED_COMMIT)]
     return moments
 
 

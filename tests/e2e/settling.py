@@ -25,11 +25,12 @@ def settle(cluster: Cluster, *namespaces: str) -> None:
     _sync_controller(cluster)
     for namespace in namespaces:
         cluster.eventually(partial(_endpoints_are_current, cluster, namespace), f"the EndpointSlices of {namespace}")
-    with ThreadPoolExecutor(2 * len(cluster.plan.nodes)) as pool:
+    with ThreadPoolExecutor(3 * len(cluster.plan.nodes)) as pool:
         list(pool.map(partial(_sync, cluster, AGENT_PORT), cluster.plan.nodes))
         _sync_controller(cluster)  # it reacts to its own writes, and to those of the agents
         wait_for_flows(cluster)
         jobs = [pool.submit(_revalidate, cluster, node) for node in cluster.plan.nodes]
+        jobs += [pool.submit(_sync, cluster, AGENT_PORT, node) for node in cluster.plan.nodes]  # for stale connections
         if namespaces:
             jobs += [pool.submit(_sync_kube_proxy, cluster, node) for node in cluster.plan.nodes]
         for job in jobs:

@@ -7,7 +7,6 @@ from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, field
 from itertools import chain
 
-from ovnloom.agent.stale_connections import _REVALIDATED
 from tests.e2e.cluster import Json
 from tests.e2e.paths import model
 from tests.e2e.paths.case import Case, Peer
@@ -120,7 +119,6 @@ def _under(
         began = time.time()
         change()
         site.settle()
-        time.sleep(_REVALIDATED[-1])  # until the agents have deleted stale connections for the last time
         streams.judge_from_now()
         streams.start(late)
         wrong += [(case, "the new target does not get it") for case in streams.undelivered(new_target)]

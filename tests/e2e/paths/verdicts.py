@@ -6,7 +6,7 @@ from collections.abc import Sequence
 from datetime import UTC, datetime
 
 from tests.e2e.cluster import IN_A_ROW
-from tests.e2e.paths import bindings, model
+from tests.e2e.paths import model
 from tests.e2e.paths.case import Case
 from tests.e2e.paths.probes import HAS_TO_FAIL, HAS_TO_PASS, MAY_BE_LOST, Outcome, Patience
 from tests.e2e.paths.site import Site
@@ -60,10 +60,9 @@ def _send_first_packets(site: Site, cases: Sequence[Case]) -> Faults:
     chosen.sort(key=lambda index: small[index].passes)  # what a policy forbids comes first
     sent = [small[index] for index in chosen]
     results = list(zip(sent, ask(site, sent, one_by_one=True), strict=True))
-    known = bindings.lost_in_a_race(site, results)
     faults = {}
     for index, (case, outcome) in zip(chosen, results, strict=True):
-        if (fault := case.fault(outcome)) and case not in known:
+        if fault := case.fault(outcome):
             faults[index] = f"{fault} (first packet, {_clock(outcome)})"
     return faults
 

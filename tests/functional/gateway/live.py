@@ -71,6 +71,7 @@ class LiveCluster:
             await asyncio.to_thread(self.ovn.ovn.nbctl, "--wait=hv", "sync")
         if self._revalidates:
             await asyncio.to_thread(wait_for_revalidation, self.bed.node.appctl)
+            await asyncio.wait_for(self.bed.agent.stale_connections.deleted(), PATIENCE)
 
     @contextmanager
     def busy_switch(self) -> Iterator[None]:

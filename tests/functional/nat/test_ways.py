@@ -14,7 +14,7 @@ from typing import Any
 
 import pytest
 
-from ovnloom.agent import fragments, hairpin, nat_announcements, stale_connections
+from ovnloom.agent import fragments, hairpin, nat_announcements
 from ovnloom.agent.frames import RARP
 from ovnloom.core.kube.merged_kinds import as_struct
 from ovnloom.plugins.loadbalancer.plugin import LoadBalancerPlugin
@@ -149,22 +149,8 @@ async def are_unanswered(*flows: socket.socket, datagram: bytes = b"?") -> bool:
 
 
 async def moves(flow: socket.socket, answer: str) -> None:
-    """Waits until an open *flow* gets an answer that begins with *answer*, and demands that it stays so.
-
-    Nothing signals that the agent has deleted a tracked connection.
-    """
-    async with asyncio.timeout(PATIENCE):
-        while not (await exchange(flow, SILENCE)).startswith(answer):  # noqa: ASYNC110
-            await asyncio.sleep(0.1)
+    """Demands that an open *flow* gets answers that begin with *answer*."""
     assert (await answer_to(flow)).startswith(answer)
-
-
-async def end(*flows: socket.socket) -> None:
-    """Waits until the agent has deleted the tracked connections of *flows*, and demands that they stay unanswered."""
-    async with asyncio.timeout(PATIENCE):
-        while any(await asyncio.gather(*(exchange(flow, SILENCE) for flow in flows))):  # noqa: ASYNC110
-            await asyncio.sleep(0.1)
-    assert await are_unanswered(*flows)
 
 
 async def resolve_next_hops(site: Site, client: str, targets: tuple[str, ...], port: int = PORT) -> None:
@@ -211,7 +197,8 @@ async def site(bed: Bed) -> AsyncIterator[Site]:
             bed.node.vsctl(*f"add-br br-{name} -- set Bridge br-{name} {datapath} -- add-port br-{name} up{number}".split())
         bed.node.vsctl("set", "Open_vSwitch", ".", "external_ids:ovn-bridge-mappings=external:br-external,public:br-public")
         await live.apply({"apiVersion": "v1", "kind": "Node", "metadata": {"name": "node1", "labels": labels}}, *objects)
-        for run in (stale_connections.run, nat_announcements.run, fragments.run, hairpin.run):
+        stack.callback(asyncio.create_task(bed.agent.stale_connections.run()).cancel)
+        for run in (nat_announcements.run, fragments.run, hairpin.run):
             stack.callback(asyncio.create_task(run(bed.agent.switch)).cancel)
         made = Site(live, stack)
         await made.serve("far")
@@ -364,7 +351,7 @@ async def test_a_udp_flow_that_began_before_its_rule_reaches_the_target(site: Si
         await moves(flow, answer)
 
 
-async def test_a_udp_flow_does_not_stay_with_the_backend_of_another_vip(site: Site, monkeypatch: pytest.MonkeyPatch) -> None:
+async def test_a_udp_flow_does_not_stay_with_the_backend_of_another_vip(site: Site) -> None:
     """OVN reuses the number of a group while a busy switch still has cached flows that lead to it."""
 
     def balanced(name: str, vip: int, backend: int) -> dict[str, Any]:
@@ -372,7 +359,6 @@ async def test_a_udp_flow_does_not_stay_with_the_backend_of_another_vip(site: Si
         return manifest("SwitchLBRule", name, vip=f"10.99.0.{vip}", endpoints=[f"10.66.0.{backend}"], ports=ports)
 
     live = site.live
-    monkeypatch.setattr(stale_connections, "_REVALIDATED", (1.0, 4.0, 15.0))
     await live.apply(manifest("Vpc", "blue"), manifest("Subnet", "inside", vpc="blue", cidrBlock="10.66.0.0/24,fd00:66::/64"))
     await site.start("inside", 66, client=5, old=6, new=7, stranger=8)
     await live.apply(balanced("first", 100, 6))
@@ -382,14 +368,14 @@ async def test_a_udp_flow_does_not_stay_with_the_backend_of_another_vip(site: Si
         await live.apply(balanced("second", 101, 8))
         flows = [await site.flow("client", "10.99.0.100") for _ in range(8)]
         assert "stranger 10.66.0.5" in [await exchange(flow) for flow in flows]
+    await live.settled()
     for flow in flows:
         await moves(flow, "new 10.66.0.5")
 
 
-async def test_a_udp_flow_of_a_pod_ends_with_its_ovnfip(site: Site, monkeypatch: pytest.MonkeyPatch) -> None:
+async def test_a_udp_flow_of_a_pod_ends_with_its_ovnfip(site: Site) -> None:
     """OVN deletes the connection while a busy switch still has the cached flows that make it again."""
     live = site.live
-    monkeypatch.setattr(stale_connections, "_REVALIDATED", (3.0, 15.0))
     await live.apply(
         manifest("Vpc", "ovn-cluster", enableExternal=True), manifest("Subnet", "plain", cidrBlock="10.65.0.0/24,fd00:65::/64")
     )
@@ -401,8 +387,40 @@ async def test_a_udp_flow_of_a_pod_ends_with_its_ovnfip(site: Site, monkeypatch:
     with live.busy_switch():
         await live.ovn.delete(OVN_FIPS, "web")
         await live.apply()
-        assert not await are_unanswered(*flows)
-    await end(*flows)
+        assert any([await exchange(flow, SILENCE) for flow in flows])
+    await live.settled()
+    assert await are_unanswered(*flows)
+
+
+async def test_a_new_forwarded_port_ends_connections_only_until_the_switch_has_revalidated(site: Site) -> None:
+    """The client's connection in the zone of its SNAT looks like one that began before the port had a target."""
+    live, forwarded = site.live, outside("external", 152)[0]
+
+    def has_snat_connection(flow: socket.socket) -> bool:
+        original = f"orig=(src=10.66.0.5,dst={forwarded},sport={flow.getsockname()[1]},"
+        return original in live.bed.node.appctl("dpctl/dump-conntrack")
+
+    await live.apply(
+        manifest("Vpc", "blue", enableExternal=True),
+        manifest("Subnet", "inside", vpc="blue", cidrBlock="10.66.0.0/24,fd00:66::/64"),
+        manifest("Vpc", "ovn-cluster", enableExternal=True),
+        manifest("Subnet", "plain", cidrBlock="10.65.0.0/24,fd00:65::/64"),
+    )
+    await site.start("inside", 66, client=5)
+    await site.start("plain", 65, web=5)
+    snat = manifest("OvnSnatRule", "blue", ovnEip="blue", vpcSubnet="inside")
+    await live.apply(address("blue", "external", 150), snat, address("web", "external", 152))
+    with live.busy_switch():
+        await live.apply(forward("web", "web.d", 500))
+        early = await site.flow("client", forwarded, 500)
+        assert await answer_to(early) and has_snat_connection(early)
+    await live.settled()
+    assert not has_snat_connection(early), "the limitation new-udp-vip-reply is gone"
+
+    later = await site.flow("client", forwarded, 500)
+    assert await answer_to(later)
+    await asyncio.sleep(4)  # no signal says that nothing else comes
+    assert has_snat_connection(later)
 
 
 async def test_only_the_external_port_answers_arp_on_a_shared_vlan(site: Site) -> None:
