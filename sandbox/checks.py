@@ -33,8 +33,12 @@ WITH_PROGRAMS = "(tools or ovn or kube or node) and not e2e"
 ON_A_CLUSTER = "tests/e2e"
 OFF_THE_CLUSTER = f"--ignore={ON_A_CLUSTER}"
 UNIT_TESTS = (OFF_THE_CLUSTER, "--ignore=tests/packaging", "--ignore=tests/cni")  # to collect less; the marks choose
-# `./loom test fast` leaves out the unit tests that go over the whole repository, a whole recorded cluster or very large objects.
-NOT_FAST = ("conventions", "compat", "sandbox", "takeover", "plugins/test_limits.py", "plugins/test_linear_cost.py")
+# What `./loom test fast` leaves out, below tests/.
+NOT_FAST = (
+    *("conventions", "compat", "sandbox", "takeover", "cli/test_verify.py", "plugins/acl/test_vectors.py"),  # whole clusters or trees
+    *("plugins/test_limits.py", "plugins/*cost.py", "plugins/*/test_counts.py"),  # very large objects
+    *("functional", "core/test_health.py", "core/kube/test_leader_thread.py", "core/kube/test_misbehaving.py"),  # they wait for timeouts
+)
 CPUS = os.cpu_count() or 1
 LINTERS = (
     ("ruff check", ["ruff", "check", "."]),
@@ -142,7 +146,7 @@ def run_kind(plan: Plan, board: Board, kind: Kind, arguments: list[str], *, inst
         return kernel_tests.run_tests(plan, board, arguments or [SLOWEST], kernel=kernel, install=install)
     is_clean = lint(plan, board) if kind == "all" else True
     if kind == "fast":
-        left_out = [f"--ignore=tests/{path}" for path in NOT_FAST]
+        left_out = [f"--ignore-glob=tests/{pattern}" for pattern in NOT_FAST]
         arguments = arguments or [*UNIT_TESTS, *left_out, f"--numprocesses={CPUS}", *GROUPED]
     else:
         build.build_base(plan.cache, board, install=install)

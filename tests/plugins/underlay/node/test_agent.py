@@ -13,7 +13,7 @@ from ovnloom.core.config import Config
 from ovnloom.core.kube.access import Access
 from ovnloom.core.kube.cache import Cache
 from ovnloom.core.kube.client import Client
-from ovnloom.core.kube.kinds import NODES, Node
+from ovnloom.core.kube.kinds import NODES, SUBNETS, Node
 from ovnloom.core.kube.resource import Kind, Metadata
 from ovnloom.core.kube.wire import decode
 from ovnloom.core.plugin_host.loading import load
@@ -42,7 +42,7 @@ def node(name: str = "n1", labels: Mapping[str, str] | None = None, **annotation
 
 
 def uplinks(where: Node, *objects: Any) -> list[Uplink]:
-    caches: dict[str, Cache[Any]] = {kind.resource: Cache(kind) for kind in (NODES, PROVIDER_NETWORKS, VLANS)}
+    caches: dict[str, Cache[Any]] = {kind.resource: Cache(kind) for kind in (NODES, SUBNETS, PROVIDER_NETWORKS, VLANS)}
     for obj in objects:
         caches[(PROVIDER_NETWORKS if isinstance(obj, ProviderNetwork) else VLANS).resource].upsert(obj)
     plugin = UnderlayAgent(UnderlayAgent.config_class(), ClusterConfig())
