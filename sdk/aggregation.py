@@ -9,7 +9,6 @@ from __future__ import annotations
 import asyncio
 import base64
 import json
-import ssl
 from collections import Counter
 from collections.abc import AsyncGenerator, Awaitable, Callable, Iterable, Sequence
 from contextlib import aclosing, suppress
@@ -29,6 +28,7 @@ from ovnloom.core.kube.resource import Fields, Kind, Object
 from ovnloom.core.process import listen
 from ovnloom.sdk.internal.caches import Caches
 from ovnloom.sdk.internal.config_maps import CONFIG_MAPS
+from ovnloom.sdk.internal.front_proxy import FrontProxyTls
 from ovnloom.sdk.internal.rights import Reviews, Rights, User
 
 __all__ = ["HEARTBEAT", "AggregatedApi", "Refused", "Reviews", "Rights", "Signal", "User", "json_response"]
@@ -85,12 +85,12 @@ class AggregatedApi:
         if not self._setting("client-ca-file"):
             raise ConfigError([f"{self._group}: the API server has no aggregation layer; start it with --requestheader-client-ca-file"])
         service = (await self._caches.changes.wait_for(self._registration)).service
-        tls, certificate = await asyncio.to_thread(listen.self_signed, f"{service.name}.{service.namespace}.svc")
-        tls.verify_mode = ssl.CERT_REQUIRED
-        self._caches.changes.listen(lambda: self._trust(tls))
-        self._trust(tls)
-        async with listen.serving(self._application(list(routes)), port, addresses, tls):
-            await self._publish(base64.b64encode(certificate).decode())
+        identity = await asyncio.to_thread(listen.self_signed, f"{service.name}.{service.namespace}.svc")
+        tls = FrontProxyTls(identity)
+        self._caches.changes.listen(lambda: tls.trust(self._setting("client-ca-file")))
+        tls.trust(self._setting("client-ca-file"))
+        async with listen.serving(self._application(list(routes), tls), port, addresses, lambda: tls.context):
+            await self._publish(base64.b64encode(identity.certificate).decode())
 
     def user(self, request: web.Request) -> User:
         """Who asks. The headers count only if the API server has sent them. Raises ``Refused``."""
@@ -141,10 +141,6 @@ class AggregatedApi:
     def _listed(self, name: str) -> list[str]:
         return json.loads(self._setting(name) or "[]") or []
 
-    def _trust(self, tls: ssl.SSLContext) -> None:
-        if authorities := self._setting("client-ca-file"):
-            tls.load_verify_locations(cadata=authorities)
-
     def _registration(self) -> _ApiServiceSpec | None:
         registered = self._caches[_API_SERVICES].get("", self._name)
         return registered.spec if registered else None
@@ -159,9 +155,13 @@ class AggregatedApi:
                 log.warning("apiservice.not_patched", name=self._name, reason=str(error))
             await asyncio.sleep(2)  # in case it failed, or somebody else writes another bundle
 
-    def _application(self, routes: Sequence[web.RouteDef]) -> web.Application:
+    def _application(self, routes: Sequence[web.RouteDef], tls: FrontProxyTls) -> web.Application:
         @web.middleware
         async def checked(request: web.Request, handler: Handler) -> web.StreamResponse:
+            if request.get_extra_info("sslcontext") is not tls.context:
+                refusal = _status("an authority of the front proxy was withdrawn since this connection began; try again", 503)
+                refusal.force_close()
+                return refusal
             try:
                 self.user(request)
                 return await handler(request)

@@ -8,9 +8,10 @@ import socket
 import ssl
 import subprocess
 import tempfile
-from collections.abc import AsyncIterator, Sequence
+from collections.abc import AsyncIterator, Callable, Sequence
 from functools import partial
 from pathlib import Path
+from typing import NamedTuple, TypeAlias
 
 from aiohttp import web
 
@@ -22,12 +23,14 @@ IDLE = 30.0  # seconds after an answer until a connection is closed
 HANDSHAKE = 10.0  # seconds
 PAUSE = 0.1  # seconds, after ``accept`` failed
 
+Tls: TypeAlias = ssl.SSLContext | Callable[[], ssl.SSLContext] | None
+
 
 @contextlib.asynccontextmanager
-async def serving(
-    application: web.Application, port: int, addresses: Sequence[str] = (), tls: ssl.SSLContext | None = None
-) -> AsyncIterator[None]:
+async def serving(application: web.Application, port: int, addresses: Sequence[str] = (), tls: Tls = None) -> AsyncIterator[None]:
     """Serves *application* at *port* of *addresses*; without any, of all that the machine has. Raises ``OSError``.
+
+    *tls* may be a function that returns the context for each new connection.
 
     The machine need not have the addresses yet: after a boot an IPv6 address is not usable at once. The limits do not apply to connections
     from this machine, because the kubelet's probes must always get through.
@@ -76,7 +79,7 @@ def _family(address: str) -> socket.AddressFamily:
     return socket.AF_INET6 if ":" in address else socket.AF_INET
 
 
-async def _accept(listener: socket.socket, server: web.Server, tls: ssl.SSLContext | None) -> None:
+async def _accept(listener: socket.socket, server: web.Server, tls: Tls) -> None:
     loop = asyncio.get_running_loop()
     opening: set[asyncio.Task[None]] = set()
     peers: dict[socket.socket, str] = {}  # the server's transports cannot be asked: those of TLS raise while they close
@@ -96,10 +99,11 @@ async def _accept(listener: socket.socket, server: web.Server, tls: ssl.SSLConte
             connection.close()
             continue
         peers[connection] = peer[0]
-        task = asyncio.create_task(_open(connection, server, tls))
+        context = tls() if callable(tls) else tls
+        task = asyncio.create_task(_open(connection, server, context))
         opening.add(task)
         task.add_done_callback(opening.discard)
-        if tls and tls.verify_mode is ssl.CERT_REQUIRED:  # who has shown a certificate does not count
+        if context and context.verify_mode is ssl.CERT_REQUIRED:  # who has shown a certificate does not count
             task.add_done_callback(partial(forget, connection))
 
 
@@ -123,14 +127,28 @@ def is_local(address: str) -> bool:
 
 async def own_certificate() -> ssl.SSLContext:
     """A context with a new self-signed certificate, for callers that do not verify it. Raises ``OSError`` and ``CalledProcessError``."""
-    return (await asyncio.to_thread(self_signed, "ovnloom"))[0]
+    identity = await asyncio.to_thread(self_signed, "ovnloom")
+    return identity.server_context()
 
 
-def self_signed(host: str) -> tuple[ssl.SSLContext, bytes]:
-    """A context with a new certificate for *host*, and that certificate."""
-    context = ssl.create_default_context(ssl.Purpose.CLIENT_AUTH)
+class Identity(NamedTuple):
+    """A certificate and its key, as PEM."""
+
+    certificate: bytes
+    key: bytes
+
+    def server_context(self) -> ssl.SSLContext:
+        context = ssl.create_default_context(ssl.Purpose.CLIENT_AUTH)
+        with tempfile.NamedTemporaryFile() as file:  # 0600; OpenSSL takes keys from files only
+            file.write(self.certificate + self.key)
+            file.flush()
+            context.load_cert_chain(file.name)
+        return context
+
+
+def self_signed(host: str) -> Identity:
+    """Makes a key, and a certificate for *host*."""
     with tempfile.TemporaryDirectory() as folder:
         words = ("openssl", "req", "-x509", *NEW_KEY, "-days", "3650", "-subj", "/CN=ovnloom", "-out", "tls.crt", "-keyout", "tls.key")
         subprocess.run((*words, "-addext", f"subjectAltName=DNS:{host}"), cwd=folder, check=True, capture_output=True)
-        context.load_cert_chain(f"{folder}/tls.crt", f"{folder}/tls.key")
-        return context, Path(folder, "tls.crt").read_bytes()
+        return Identity(Path(folder, "tls.crt").read_bytes(), Path(folder, "tls.key").read_bytes())
