@@ -10,6 +10,7 @@ from ovnloom.cli.plan.defaults import indexes, pod_labels, pod_names
 from ovnloom.cli.plan.manifests import BadManifest, Manifest
 from ovnloom.cli.plan.plan import apply
 from ovnloom.cli.trace.network import LogicalNetwork
+from ovnloom.cli.verify import newer_rules
 from ovnloom.cli.verify.fields import corrected_policy, pod_faults, service_faults
 from ovnloom.cli.verify.kinds import WORKLOADS, kind_fault
 from ovnloom.core.config import Config
@@ -83,6 +84,7 @@ class Cluster:
         others: list[Manifest] = []
         for manifest in manifests:
             kind, version = manifest.body["kind"], manifest.body["apiVersion"]
+            self.notes += [f"{manifest.where}: {manifest}: {note}" for note in newer_rules.notes(manifest.body)]
             if fault := kind_fault(version, kind, versions):
                 self.problems.append(f"{manifest.where}: {manifest}: {fault}")
                 self.workloads.setdefault(self._place(manifest), [])

@@ -50,7 +50,7 @@ ANNOTATIONS = 256 * 1024  # bytes of all keys and values of one object
 # Names of all other kinds, also of custom resources, are subdomains.
 _OTHERS = {
     ("", "Namespace"): LABEL,
-    ("", "Service"): LABEL_1035,
+    ("", "Service"): LABEL,  # before Kubernetes 1.36, also LABEL_1035
     ("apps", "StatefulSet"): LABEL,
     ("certificates.k8s.io", "ClusterTrustBundle"): SEGMENT,
     ("networking.k8s.io", "IPAddress"): SEGMENT,

@@ -365,3 +365,20 @@ def test_a_stateful_set_is_open_when_each_of_its_pods_is() -> None:
     Path("workloads.yaml").write_text(WORKLOADS)
     code, answer = verify("anybody may reach shop/db:5432", "-f", "workloads.yaml")
     assert code == 1 and "shop/db-0:5432/tcp: dropped by" in answer
+
+
+def test_what_only_some_versions_of_kubernetes_refuse_is_noted() -> None:
+    Path("all.yaml").write_text("""
+{apiVersion: v1, kind: Pod, metadata: {name: a, labels: {app: a}}, spec: {containers: [{name: a, image: x}]}}
+---
+{apiVersion: v1, kind: Service, metadata: {name: 3scale}, spec: {selector: {app: a}, ports: [{port: 80}]}}
+---
+apiVersion: networking.k8s.io/v1
+kind: NetworkPolicy
+metadata: {name: p}
+spec: {podSelector: {}, ingress: [{from: [{ipBlock: {cidr: 192.0.2.5/24}}, {ipBlock: {cidr: 198.51.100.0/24}}]}]}
+""")
+    code, printed = verify("198.51.100.7 may reach default/a:80\n", "-f", "all.yaml")
+    assert code == 0, printed
+    assert "Kubernetes before 1.36 refuses a Service whose name begins with a digit" in printed
+    assert re.findall(r"1.36 and newer refuse (.*)", printed) == ["192.0.2.5/24 in a new policy; write 192.0.2.0/24"]

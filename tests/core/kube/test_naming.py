@@ -9,7 +9,7 @@ import pytest
 from ovnloom.cli.plan.manifests import BadManifest, parse
 from ovnloom.core.kube.naming import errors
 
-SUBDOMAIN, LABEL, LABEL_1035 = "a lowercase RFC 1123 subdomain must", "a lowercase RFC 1123 label must", "a DNS-1035 label must"
+SUBDOMAIN, LABEL = "a lowercase RFC 1123 subdomain must", "a lowercase RFC 1123 label must"
 
 
 def broken(api_version: str, kind: str, name: str, **meta: Any) -> str:
@@ -24,7 +24,7 @@ def broken(api_version: str, kind: str, name: str, **meta: Any) -> str:
         ("v1", "Namespace", "team-a", "team.a", LABEL),
         ("v1", "Namespace", "a" * 63, "a" * 64, "must be no more than 63 characters"),
         ("apps/v1", "StatefulSet", "1-db", "db.one", LABEL),
-        ("v1", "Service", "web-1", "1-web", LABEL_1035),
+        ("v1", "Service", "3scale", "web.one", LABEL),
         ("rbac.authorization.k8s.io/v1", "ClusterRole", "system:Any thing", "a/b", "may not contain '/' or '%'"),
         ("rbac.authorization.k8s.io/v1", "ClusterRole", "...", "..", "may not be '.' or '..'"),
     ],
