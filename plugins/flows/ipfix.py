@@ -14,8 +14,9 @@ if TYPE_CHECKING:
 
 RECORDS = 16  # in a message, which then fits any MTU
 _PROTOCOLS = {"tcp": 6, "udp": 17, "sctp": 132}
-# protocolIdentifier, destinationTransportPort, packetDeltaCount, flowStartMilliseconds, flowEndMilliseconds, forwardingStatus
-_COMMON = ((4, 1), (11, 2), (2, 8), (152, 8), (153, 8), (89, 1))
+# protocolIdentifier, destinationTransportPort, packetDeltaCount, deltaFlowCount, flowStartMilliseconds, flowEndMilliseconds,
+# forwardingStatus
+_COMMON = ((4, 1), (11, 2), (2, 8), (3, 8), (152, 8), (153, 8), (89, 1))
 _TEMPLATES = {4: ((8, 4), (12, 4), *_COMMON), 6: ((27, 16), (28, 16), *_COMMON)}
 _FORWARDED, _DROPPED, _DROPPED_FOR = 64, 128, {"policy": 129, "no route": 131}  # RFC 7270, 4.12
 
@@ -56,4 +57,6 @@ def _record(flow: Flow, version: int) -> bytes:
     protocol = {**_PROTOCOLS, "icmp": 1 if version == 4 else 58}.get(flow.protocol) or int(flow.protocol)
     status = _DROPPED_FOR.get(flow.reason, _DROPPED) if flow.verdict == "dropped" else _FORWARDED
     addresses = ip_address(flow.source.address).packed + ip_address(flow.destination.address).packed
-    return addresses + struct.pack("!BHQQQB", protocol, flow.port, flow.count, int(flow.first * 1000), int(flow.time * 1000), status)
+    packets, connections = (flow.count, 1) if flow.verdict == "dropped" else (0, flow.count)  # what passes is not counted in packets
+    times = int(flow.first * 1000), int(flow.time * 1000)
+    return addresses + struct.pack("!BHQQQQB", protocol, flow.port, packets, connections, *times, status)

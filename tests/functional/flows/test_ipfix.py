@@ -19,8 +19,8 @@ from tests.plugins.flows.words import flow
 @pytest.mark.node
 def test_nfcapd_reads_flows_and_verdicts(tmp_path: Path) -> None:
     need_routers()
-    flows = [flow("192.0.2.1", "192.0.2.2", port) for port in range(1, 41)]
-    flows.append(flow("2001:db8::1", "2001:db8::2", 53, protocol="udp", verdict="dropped", reason="policy"))
+    flows = [flow("192.0.2.1", "192.0.2.2", port, count=5) for port in range(1, 41)]
+    flows.append(flow("2001:db8::1", "2001:db8::2", 53, protocol="udp", verdict="dropped", reason="policy", count=7))
     with pod_namespace(space := "ovnloom-test-ipfix") as path, netns.opened(path) as namespace:
         sh("ip", "-n", space, "link", "set", "lo", "up")
         there = within(space, root("routers"), tmp_path)
@@ -35,6 +35,6 @@ def test_nfcapd_reads_flows_and_verdicts(tmp_path: Path) -> None:
                 until(has_read_all, "nfcapd reads", 60)
             finally:
                 collector.terminate()
-        printed = sh(*there, "nfdump", "-R", str(tmp_path), "-q", "-6", "-o", "fmt:%pr %sa %da %dp %pkt %fwd")
+        printed = sh(*there, "nfdump", "-R", str(tmp_path), "-q", "-6", "-o", "fmt:%pr %sa %da %dp %pkt %fl %fwd")
     lines = [" ".join(line.split()) for line in printed.splitlines()]
-    assert lines == [*(f"TCP 192.0.2.1 192.0.2.2 {port} 1 64" for port in range(1, 41)), "UDP 2001:db8::1 2001:db8::2 53 1 129"]
+    assert lines == [*(f"TCP 192.0.2.1 192.0.2.2 {port} 0 5 64" for port in range(1, 41)), "UDP 2001:db8::1 2001:db8::2 53 7 1 129"]

@@ -11,5 +11,5 @@ def end(text: str) -> Endpoint:
     return Endpoint("Pod", "10.16.0.9", namespace, f"{name}-1", name) if namespace else Endpoint("Address", text)
 
 
-def flow(source: str = "shop/web", destination: str = "shop/db", port: int = 80, *, at: float = 100.0, **more: Any) -> Flow:
-    return Flow(at, at, 1, end(source), end(destination), port=port, **{"protocol": "tcp", "verdict": "allowed", **more})
+def flow(source: str = "shop/web", destination: str = "shop/db", port: int = 80, *, at: float = 100.0, count: int = 1, **more: Any) -> Flow:
+    return Flow(at, at, count, end(source), end(destination), port=port, **{"protocol": "tcp", "verdict": "allowed", **more})
