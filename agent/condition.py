@@ -29,7 +29,8 @@ TYPE = "NetworkUnavailable"
 STRATEGIC_MERGE = "application/strategic-merge-patch+json"  # takes conditions by their type
 GRACE_PERIOD = 30.0  # seconds that the network may be down, as while its switch restarts, before the condition becomes True
 LONGEST_MESSAGE = 1000
-FIREWALL_DROPS = "FirewallDropsTraffic"  # `ovnloom status` and `kubectl ko env-check` look for this reason; the others are Kube-OVN's
+# `ovnloom status` and `kubectl ko env-check` look for these reasons; the others are Kube-OVN's.
+FIREWALL_DROPS, UNSUPPORTED_OVN = _OF_WARNINGS = "FirewallDropsTraffic", "UnsupportedOvnVersion"
 
 
 class Condition(msgspec.Struct, frozen=True):
@@ -70,7 +71,7 @@ WORKS = Verdict(False, "JoinSubnetGatewayReachable", "the node's port ovn0 has i
 
 class NetworkCondition:
     """Keeps the condition of the Node *name* current. *errors* returns why pods get no network here, *warnings* what is wrong although
-    they get one. *changes* signals changes of these and of *nodes*.
+    they get one, by reason. *changes* signals changes of these and of *nodes*.
     """
 
     def __init__(
@@ -79,7 +80,7 @@ class NetworkCondition:
         nodes: Cache[NodeWithConditions],
         name: str,
         errors: Callable[[], list[str]],
-        warnings: Callable[[], list[str]],
+        warnings: Callable[[], dict[str, str]],
         changes: Signal,
     ) -> None:
         self._client, self._nodes, self._name, self._changes = client, nodes, name, changes
@@ -111,8 +112,8 @@ class NetworkCondition:
         if errors := self._errors():
             verdict = Verdict(True, "JoinSubnetGatewayUnreachable", "; ".join(errors)[:LONGEST_MESSAGE])
         elif warnings := self._warnings():
-            verdict = Verdict(False, FIREWALL_DROPS, "; ".join(warnings)[:LONGEST_MESSAGE])
-        outdated = verdict is WORKS and any(condition.reason == FIREWALL_DROPS for condition in node.status.conditions)
+            verdict = Verdict(False, next(iter(warnings)), "; ".join(warnings.values())[:LONGEST_MESSAGE])
+        outdated = verdict is WORKS and any(condition.reason in _OF_WARNINGS for condition in node.status.conditions)
         return verdict if outdated or node.unavailable != str(verdict.unavailable) or verdict != self._published else None
 
     async def _publish(self, verdict: Verdict) -> None:

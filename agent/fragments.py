@@ -11,46 +11,31 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Iterator
 
-from ovnloom.agent.flow_keeper import FlowKeeper
-from ovnloom.agent.ovs import Switch
 from ovnloom.sdk import openflow
 from ovnloom.sdk.openflow import Bits, Flow, Match
+from ovnloom.sdk.pipeline import Pipeline
+from ovnloom.sdk.pipeline import releases as ovn
 
-# The OpenFlow tables of OVN's stages (ovn-northd(8)). Switches and routers share them.
-MATCH_PORTS = {
-    "ls_in_acl_eval": 16,
-    "ls_in_qos": 19,
-    "ls_in_lb_aff_check": 20,
-    "ls_in_lb": 21,
-    "ls_in_acl_after_lb_eval": 26,
-    "ls_out_acl_eval": 51,
-    "ls_out_qos": 54,
-    "lr_in_lb_aff_check": 16,
-    "lr_in_dnat": 17,
-    "lr_in_policy": 25,
-    "lr_in_gw_redirect": 32,
-    "lr_out_undnat": 46,
-}
-LS_IN_PRE_ACL, LS_IN_STATEFUL, LS_OUT_PRE_ACL = 12, 29, 47
-ECMP = {"lr_in_ip_routing_ecmp": 24, "lr_in_policy_ecmp": 26}
-LS_IN_NAT_HAIRPIN, CHK_LB_HAIRPIN, CHK_LB_HAIRPIN_REPLY, CT_SNAT_HAIRPIN = 24, 68, 69, 70
-_REASSEMBLED = 240  # a table that OVN does not use
-
-_COOKIE = 0x6F766E6C6F6F6D04
+COOKIE = 0x6F766E6C6F6F6D04
 _PRIORITY = 65533  # OVN has more only where it skips a stage
 _ZONE = 65534  # stays empty, so a packet is the first of its connection there
-
-_RELATED, _REPLY, _INVALID, _TRACKED, _DNAT = (1 << bit for bit in (2, 3, 4, 5, 7))  # of ct_state
-_UNTRACKED = {"ct_state": Bits(0, _TRACKED)}
-_COMMIT, _DROP, _BLOCK = 1 << 1, 1 << 9, 1 << 10  # in reg0 of a switch: to commit; if an ACL denies, to drop, or to mark the connection too
-_NO_PODS_PORT = {"reg13": Bits(0, 0xFFFF)}  # ports of and to routers have no zone
-_ROUTED = 1 << 0  # OVN's flags.loopback, in reg10
-_SAVED, _SEEN, _FROM_TUNNEL = 1 << 25, 1 << 26, 1 << 27  # unused there; OVN clears the flags on the way to the next switch or router
-_HOP_CHOSEN = (1 << 23, 1 << 24)  # the same, for each stage of ECMP
-_LEARNED = 1 << 22  # the same
-_HAIRPIN, _HAIRPIN_REPLY, HAIRPIN_FOUND_BIT = 1 << 6, 1 << 12, 7  # in reg0; in reg10
 _HAIRPIN_IDLE = 600  # seconds
-_ROUTED_ELSEWHERE = {**_UNTRACKED, "reg10": Bits(_FROM_TUNNEL, _FROM_TUNNEL), **_NO_PODS_PORT}
+
+_STAGES_WITH_PORTS = (
+    *("ls_in_acl_eval", "ls_in_qos", "ls_in_lb_aff_check", "ls_in_lb", "ls_in_acl_after_lb_eval", "ls_out_acl_eval", "ls_out_qos"),
+    *("lr_in_lb_aff_check", "lr_in_dnat", "lr_in_policy", "lr_in_gw_redirect", "lr_out_undnat"),
+)
+
+# _DONE keeps one of our flows from matching again when it has sent the packet to its own table. OVN leaves only three flags, so table 0,
+# the hairpins of a switch and the ECMP stages of a router share that one.
+_SAVED, _DONE, _FROM_TUNNEL = ovn.FREE_FLAGS
+_RELATED, _REPLY, _INVALID, _TRACKED, _DNAT = (1 << bit for bit in (2, 3, 4, 5, 7))  # of ct_state
+
+_UNTRACKED: Match = {"ct_state": Bits(0, _TRACKED)}
+_NO_PODS_PORT: Match = {ovn.PORT_ZONE: ovn.NO_PORT_ZONE}
+_IN_SWITCH: Match = {ovn.FLAGS: Bits(0, ovn.LOOPBACK)}
+_IN_ROUTER: Match = {ovn.FLAGS: Bits(ovn.LOOPBACK, ovn.LOOPBACK)}
+_ROUTED_ELSEWHERE: Match = {**_UNTRACKED, ovn.FLAGS: Bits(_FROM_TUNNEL, _FROM_TUNNEL), **_NO_PODS_PORT}
 
 _IPV4: Match = {"eth_type": 0x0800, "ip_proto": 17, "ip_frag": Bits(1, 1)}
 _IPV6: Match = {"eth_type": 0x86DD, "ip_frag": Bits(1, 1)}  # later fragments do not show their protocol
@@ -60,100 +45,117 @@ _FIRST_FRAGMENTS: list[Match] = [{**packets, "ip_proto": 17, "ip_frag": Bits(1, 
 _LATER_FRAGMENTS: list[Match] = [{**_IPV4, "udp_dst": 0}, {**_IPV6, "ip_frag": Bits(3, 3), "ip_proto": 44}]
 
 
-async def run(switch: Switch) -> None:
-    """Runs until cancelled."""
-
-    def messages() -> bytes:
-        first, *others = _marks_of_tunnels()
-        others += [*_lookups(), *_own_zone(), *_hidden_ports(), *_one_next_hop(), *_hairpins()] if switch.userspace else [*_reassembly()]
-        mode = openflow.match_ports_of_fragments() if switch.userspace else b""
-        return b"".join([mode, *map(openflow.add, [first._replace(watched=True), *others])])
-
-    await FlowKeeper(switch, "fragments", messages).run()
-
-
-def _marks_of_tunnels() -> Iterator[Flow]:
-    yield from _before(0, {"reg10": Bits(0, _SEEN), "tunnel_id": 0}, _flags(_SEEN), _PRIORITY + 1)
-    yield from _before(0, {"reg10": Bits(0, _SEEN)}, _flags(_SEEN | _FROM_TUNNEL))
+def flows(pipeline: Pipeline, *, userspace: bool) -> Iterator[Flow]:
+    """Yields the flows for a datapath. In userspace, the bridge also needs ``openflow.match_ports_of_fragments``."""
+    yield from _marks_of_tunnels(pipeline)
+    if userspace:
+        yield from _lookups(pipeline)
+        yield from _own_zone(pipeline)
+        yield from _hidden_ports(pipeline)
+        yield from _one_next_hop(pipeline)
+        yield from _hairpins(pipeline)
+    else:
+        yield from _reassembly(pipeline)
 
 
-def _reassembly() -> Iterator[Flow]:
+def _marks_of_tunnels(pipeline: Pipeline) -> Iterator[Flow]:
+    not_done = {ovn.FLAGS: Bits(0, _DONE)}
+    yield from _before(0, {**not_done, "tunnel_id": 0}, _set_flags(_DONE), _PRIORITY + 1)
+    yield from _before(0, not_done, _set_flags(_DONE | _FROM_TUNNEL))
+    yield from _before(pipeline.table("ls_in_check_port_sec"), {ovn.FLAGS: Bits(_DONE, _DONE)}, _clear_flags(_DONE))
+
+
+def _reassembly(pipeline: Pipeline) -> Iterator[Flow]:
     """For the kernel. The gateway node matches the port of a reply before it tracks it, so fragments would keep their inner address."""
-    table, once = MATCH_PORTS["lr_out_undnat"], openflow.set_field("reg10", Bits(0, _FROM_TUNNEL))
+    table = pipeline.table("lr_out_undnat")
+    reassemble = _clear_flags(_FROM_TUNNEL) + openflow.ct(_ZONE, ovn.FRAGMENTS_TABLE)
     for packets in _FRAGMENTS:
-        yield Flow(_COOKIE, _PRIORITY, {**packets, **_ROUTED_ELSEWHERE}, once + openflow.ct(_ZONE, _REASSEMBLED), table)
-    yield Flow(_COOKIE, _PRIORITY, {}, openflow.ct_clear() + openflow.resubmit(table), _REASSEMBLED)
+        yield Flow(COOKIE, _PRIORITY, {**packets, **_ROUTED_ELSEWHERE}, reassemble, table)
+    yield Flow(COOKIE, _PRIORITY, {}, openflow.ct_clear() + openflow.resubmit(table), ovn.FRAGMENTS_TABLE)
 
 
-def _lookups() -> Iterator[Flow]:
+def _lookups(pipeline: Pipeline) -> Iterator[Flow]:
     """For later fragments that have the addresses and ports with which their connection began."""
-    for table in sorted(set(MATCH_PORTS.values())):
+    for table in sorted({pipeline.table(stage) for stage in _STAGES_WITH_PORTS}):
         # ACLs before load balancing have judged the connection by its VIP.
-        translated = 0 if table == MATCH_PORTS["ls_in_acl_eval"] else _DNAT
+        translated = 0 if table == pipeline.table("ls_in_acl_eval") else _DNAT
         state = Bits(_TRACKED, _TRACKED | _INVALID | _RELATED | _REPLY | translated)
         for packets in _LATER_FRAGMENTS:
-            yield Flow(_COOKIE, _PRIORITY, {**packets, "ct_state": state}, openflow.resubmit(table, ct=True), table)
+            yield Flow(COOKIE, _PRIORITY, {**packets, "ct_state": state}, openflow.resubmit(table, ct=True), table)
 
 
-def _own_zone() -> Iterator[Flow]:
+def _own_zone(pipeline: Pipeline) -> Iterator[Flow]:
     """Fragments that OVN has not tracked, or has translated, get their ports from a zone of our own.
 
     Only where it is needed: the datapath drops a packet that is recirculated more than eight times.
     """
-    in_switch, in_router = {"reg10": Bits(0, _ROUTED)}, {"reg10": Bits(_ROUTED, _ROUTED)}
     tracked_here: Match = {"ct_zone": _ZONE}
     # The load balancer has committed the connection. OVN would not find it again, and commit a second one that takes the replies.
-    balanced = {**in_switch, "ct_state": Bits(_TRACKED | _DNAT, _TRACKED | _DNAT | _REPLY)}
-    just_drop, no_commit = openflow.set_field("reg0", Bits(_DROP, _DROP | _BLOCK)), openflow.set_field("reg0", Bits(0, _COMMIT))
-    yield from _tracking("ls_in_acl_after_lb_eval", balanced, just_drop)
-    yield from _before(LS_IN_STATEFUL, {**in_switch, **tracked_here, "reg0": Bits(_COMMIT, _COMMIT)}, no_commit)
+    balanced = {**_IN_SWITCH, "ct_state": Bits(_TRACKED | _DNAT, _TRACKED | _DNAT | _REPLY)}
+    just_drop = openflow.set_field(ovn.STAGE_BITS, Bits(ovn.DROP_IF_DENIED, ovn.DROP_IF_DENIED | ovn.BLOCK_IF_DENIED))
+    yield from _tracking(pipeline.table("ls_in_acl_after_lb_eval"), balanced, just_drop)
+    to_commit = {**_IN_SWITCH, **tracked_here, ovn.STAGE_BITS: Bits(ovn.COMMIT, ovn.COMMIT)}
+    yield from _before(pipeline.table("ls_in_stateful"), to_commit, openflow.set_field(ovn.STAGE_BITS, Bits(0, ovn.COMMIT)))
 
-    yield from _tracking("lr_in_policy", {**in_router, **_UNTRACKED})
-    yield from _tracking("lr_out_undnat", _ROUTED_ELSEWHERE)
+    yield from _tracking(pipeline.table("lr_in_policy"), {**_IN_ROUTER, **_UNTRACKED})
+    yield from _tracking(pipeline.table("lr_out_undnat"), _ROUTED_ELSEWHERE)
 
-    yield from _before(LS_OUT_PRE_ACL, tracked_here, openflow.ct_clear())  # or OVN would take that state for its own
+    yield from _before(pipeline.table("ls_out_pre_acl"), tracked_here, openflow.ct_clear())  # or OVN would take that state for its own
 
 
-def _hidden_ports() -> Iterator[Flow]:
+def _hidden_ports(pipeline: Pipeline) -> Iterator[Flow]:
     """A stateless ACL with a port would keep only the first fragment from connection tracking, where the others wait for it."""
-    unsaved, ports = {"reg10": Bits(0, _SAVED)}, ("udp_src", "udp_dst")
-    save = b"".join(map(openflow.push, ports)) + _flags(_SAVED)
+    ports = ("udp_src", "udp_dst")
+    save = b"".join(map(openflow.push, ports)) + _set_flags(_SAVED)
     hide = save + b"".join(openflow.set_field(port, 0) for port in ports)
-    restore = b"".join(map(openflow.pop, reversed(ports))) + openflow.set_field("reg10", Bits(0, _SAVED))
-    for table in (LS_IN_PRE_ACL, LS_OUT_PRE_ACL):
+    restore = b"".join(map(openflow.pop, reversed(ports))) + _clear_flags(_SAVED)
+    unsaved = {ovn.FLAGS: Bits(0, _SAVED)}
+    saved = {ovn.FLAGS: Bits(_SAVED, _SAVED)}
+    for stage, following in (("ls_in_pre_acl", "ls_in_pre_lb"), ("ls_out_pre_acl", "ls_out_pre_lb")):
+        table = pipeline.table(stage)
         yield from _before(table, unsaved, hide, _PRIORITY - 1, _FIRST_FRAGMENTS)
-        yield from _before(table + 1, {"reg10": Bits(_SAVED, _SAVED)}, restore, _PRIORITY, _FIRST_FRAGMENTS)
-    yield from _before(LS_OUT_PRE_ACL, {**unsaved, **_NO_PODS_PORT}, save, _PRIORITY + 1, _FIRST_FRAGMENTS)  # routers track in this table
+        yield from _before(table, {**unsaved, **_NO_PODS_PORT}, save, _PRIORITY + 1, _FIRST_FRAGMENTS)  # routers track in these tables
+        yield from _before(pipeline.table(following), saved, restore, _PRIORITY, _FIRST_FRAGMENTS)
 
 
-def _one_next_hop() -> Iterator[Flow]:
-    """The first IPv6 fragment has another hash than the later ones, so ECMP would split a datagram between two gateways."""
-    first_member = openflow.set_field("reg8", Bits(1 << 16, 0xFFFF << 16))
-    for table, chosen in zip(ECMP.values(), _HOP_CHOSEN, strict=True):
-        yield from _before(table, {"reg10": Bits(_ROUTED, _ROUTED | chosen)}, first_member + _flags(chosen), _PRIORITY + 1, [_IPV6])
+def _one_next_hop(pipeline: Pipeline) -> Iterator[Flow]:
+    """The first IPv6 fragment has another hash than the later ones, so ECMP would split a datagram between two gateways.
+
+    Every routed packet passes both stages: the first one sets ``_DONE``, and the second one clears it.
+    """
+    first_member = openflow.set_field(ovn.ECMP, ovn.FIRST_ECMP_MEMBER)
+    for stage, before, after in (("lr_in_ip_routing_ecmp", 0, _DONE), ("lr_in_policy_ecmp", _DONE, 0)):
+        routed = {ovn.FLAGS: Bits(ovn.LOOPBACK | before, ovn.LOOPBACK | _DONE)}
+        toggle = openflow.set_field(ovn.FLAGS, Bits(after, _DONE))
+        yield from _before(pipeline.table(stage), routed, first_member + toggle, _PRIORITY + 1, [_IPV6])
 
 
-def _hairpins() -> Iterator[Flow]:
+def _hairpins(pipeline: Pipeline) -> Iterator[Flow]:
     """OVN recognizes by its port that a load balancer sends a packet back to its Pod. Later fragments learn that from the first."""
+    tables = pipeline.tables
+    found_bit = ovn.HAIRPIN_FOUND.bit_length() - 1
     for first, later, family in zip(_FIRST_FRAGMENTS, _LATER_FRAGMENTS, ("ipv4", "ipv6"), strict=True):
-        for found, table in ((_HAIRPIN, CHK_LB_HAIRPIN), (_HAIRPIN_REPLY, CHK_LB_HAIRPIN_REPLY)):
-            lesson = Flow(_COOKIE, _PRIORITY, {"eth_type": first["eth_type"], "ip_frag": 3}, table=table)
-            learn = openflow.learn(lesson, ("metadata", f"{family}_src", f"{family}_dst"), "reg10", HAIRPIN_FOUND_BIT, _HAIRPIN_IDLE)
-            in_switch = {"reg0": Bits(found, found), "reg10": Bits(0, _ROUTED | _LEARNED)}
-            yield from _before(LS_IN_NAT_HAIRPIN, in_switch, learn + _flags(_LEARNED), fragments=[first])
+        for found, table in ((ovn.HAIRPIN, tables.lb_hairpin), (ovn.HAIRPIN_REPLY, tables.lb_hairpin_reply)):
+            lesson = Flow(COOKIE, _PRIORITY, {"eth_type": first["eth_type"], "ip_frag": 3}, table=table)
+            learn = openflow.learn(lesson, (ovn.DATAPATH, f"{family}_src", f"{family}_dst"), ovn.FLAGS, found_bit, _HAIRPIN_IDLE)
+            in_switch = {ovn.STAGE_BITS: Bits(found, found), ovn.FLAGS: Bits(0, ovn.LOOPBACK | _DONE)}
+            yield from _before(pipeline.table("ls_in_nat_hairpin"), in_switch, learn + _set_flags(_DONE), fragments=[first])
         tracked = {**later, "ct_state": Bits(_TRACKED, _TRACKED | _INVALID)}
-        yield Flow(_COOKIE, _PRIORITY, tracked, openflow.resubmit(CT_SNAT_HAIRPIN, ct=True), CT_SNAT_HAIRPIN)
+        yield Flow(COOKIE, _PRIORITY, tracked, openflow.resubmit(tables.snat_hairpin, ct=True), tables.snat_hairpin)
 
 
-def _tracking(stage: str, match: Match, actions: bytes = b"") -> Iterator[Flow]:
-    table = MATCH_PORTS[stage]
-    return (Flow(_COOKIE, _PRIORITY, {**packets, **match}, actions + openflow.ct(_ZONE, table), table) for packets in _FRAGMENTS)
+def _tracking(table: int, match: Match, actions: bytes = b"") -> Iterator[Flow]:
+    return (Flow(COOKIE, _PRIORITY, {**packets, **match}, actions + openflow.ct(_ZONE, table), table) for packets in _FRAGMENTS)
 
 
 def _before(table: int, match: Match, actions: bytes, priority: int = _PRIORITY, fragments: Iterable[Match] = _FRAGMENTS) -> Iterator[Flow]:
     """Fragments get *actions*, after which they must not *match* any more, and then OVN's flows of *table*."""
-    return (Flow(_COOKIE, priority, {**packets, **match}, actions + openflow.resubmit(table), table) for packets in fragments)
+    return (Flow(COOKIE, priority, {**packets, **match}, actions + openflow.resubmit(table), table) for packets in fragments)
 
 
-def _flags(bits: int) -> bytes:
-    return openflow.set_field("reg10", Bits(bits, bits))
+def _set_flags(bits: int) -> bytes:
+    return openflow.set_field(ovn.FLAGS, Bits(bits, bits))
+
+
+def _clear_flags(bits: int) -> bytes:
+    return openflow.set_field(ovn.FLAGS, Bits(0, bits))

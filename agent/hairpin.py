@@ -8,26 +8,20 @@ from __future__ import annotations
 
 from ipaddress import ip_address
 
-from ovnloom.agent.flow_keeper import FlowKeeper
-from ovnloom.agent.fragments import CHK_LB_HAIRPIN_REPLY, HAIRPIN_FOUND_BIT
-from ovnloom.agent.ovs import Switch
 from ovnloom.sdk import openflow
 from ovnloom.sdk.names import HAIRPIN_IPS
+from ovnloom.sdk.openflow import Bits, Flow, Match
+from ovnloom.sdk.pipeline import Pipeline
+from ovnloom.sdk.pipeline.releases import FLAGS, HAIRPIN_FOUND
 
-_COOKIE, _PRIORITY = 0x6F766E6C6F6F6D07, 1
-_FOUND = 1 << HAIRPIN_FOUND_BIT
-_REPLIES: tuple[openflow.Match, ...] = (
+COOKIE = 0x6F766E6C6F6F6D07
+_PRIORITY = 1
+_REPLIES: tuple[Match, ...] = (
     {"eth_type": 0x0800, "ipv4_dst": int(ip_address(HAIRPIN_IPS["ip4"]))},
     {"eth_type": 0x86DD, "ipv6_dst": int(ip_address(HAIRPIN_IPS["ip6"]))},
 )
 
 
-async def run(switch: Switch) -> None:
-    """Keeps the flows until cancelled."""
-    await FlowKeeper(switch, "hairpin replies", _messages).run()
-
-
-def _messages() -> bytes:
-    found = openflow.set_field("reg10", openflow.Bits(_FOUND, _FOUND))
-    flows = [openflow.Flow(_COOKIE, _PRIORITY, match, found, CHK_LB_HAIRPIN_REPLY, watched=True) for match in _REPLIES]
-    return b"".join(map(openflow.add, flows))
+def flows(pipeline: Pipeline) -> list[Flow]:
+    found = openflow.set_field(FLAGS, Bits(HAIRPIN_FOUND, HAIRPIN_FOUND))
+    return [Flow(COOKIE, _PRIORITY, match, found, pipeline.tables.lb_hairpin_reply) for match in _REPLIES]

@@ -14,12 +14,19 @@ from typing import Any
 
 import structlog
 
-from ovnloom.agent import conflist, fragments, hairpin, nat_announcements, ovs, server
+from ovnloom.agent import conflist, ovs, server
 from ovnloom.agent.attach import Attaching
 from ovnloom.agent.attachment import PublishedAttachment
 from ovnloom.agent.cni import CniHandler
 from ovnloom.agent.cni_findings import CniFindings
-from ovnloom.agent.condition import NODES_WITH_CONDITIONS, NetworkCondition, NodeWithConditions, without_conditions
+from ovnloom.agent.condition import (
+    FIREWALL_DROPS,
+    NODES_WITH_CONDITIONS,
+    UNSUPPORTED_OVN,
+    NetworkCondition,
+    NodeWithConditions,
+    without_conditions,
+)
 from ovnloom.agent.firewall_probe import Tunnel
 from ovnloom.agent.gateways import Gateways
 from ovnloom.agent.host import Host
@@ -28,6 +35,7 @@ from ovnloom.agent.ip_object import IpObjects
 from ovnloom.agent.metrics import CniMetrics
 from ovnloom.agent.node_annotations import NodeAnnotations
 from ovnloom.agent.node_state import NodeState
+from ovnloom.agent.ovn_flows import OvnFlows
 from ovnloom.agent.ovs import Switch
 from ovnloom.agent.packages import load_usable
 from ovnloom.agent.plugin_kinds import PluginKinds
@@ -39,7 +47,6 @@ from ovnloom.agent.pod_state import PodStates
 from ovnloom.agent.port_backup import PortBackup
 from ovnloom.agent.ra_guard import RaGuard, mark_older_ports
 from ovnloom.agent.request import CONFIGURATION, FAILED, TRY_AGAIN, CniError, Request
-from ovnloom.agent.stale_connections import StaleConnections
 from ovnloom.agent.traffic import marked
 from ovnloom.agent.uplink.uplinks import Uplinks
 from ovnloom.core.base.errors import Invalid
@@ -90,6 +97,7 @@ class Options:
     kubeconfig: str = ""
     cni_socket: str = "/run/openvswitch/kube-ovn-daemon.sock"
     ovs_socket: str = "unix:/run/openvswitch/db.sock"
+    ovn_dir: str = "/run/ovn"
     conf_dir: str = "/etc/cni/net.d"
     conf_priority: str = "01"
     port: int = 10665
@@ -123,7 +131,7 @@ class Agent:
         self.caches: dict[str, Cache[Any]] = {NODES.resource: self.nodes, SUBNETS.resource: self.subnets, PODS.resource: self.pods}
         self.caches |= {name: Cache(kind, self._object_changed) for name, kind in self._plugin_kinds.kinds.items()}
         self.switch = Switch(options.ovs_socket)
-        self.stale_connections = StaleConnections(self.switch)
+        self.ovn_flows = OvnFlows(self.switch, Path(options.ovn_dir))
         self.pod_states = PodStates(
             lambda: self._plugins,
             self.switch,
@@ -224,9 +232,14 @@ class Agent:
         await self.pod_networks.applied()
         await self.gateways.applied()
 
+    def _warnings(self) -> dict[str, str]:
+        """Returns what is wrong although Pods get their network, by the reason of the Node's condition, the worst first."""
+        warnings = {FIREWALL_DROPS: "; ".join(self.check.warnings), UNSUPPORTED_OVN: self.ovn_flows.warning}
+        return {reason: message for reason, message in warnings.items() if message}
+
     async def _sync(self) -> None:
         await self.applied()
-        await self.stale_connections.deleted()
+        await self.ovn_flows.stale_connections.deleted()
 
     # the desired state of the node
 
@@ -368,15 +381,13 @@ class Agent:
             tasks.create_task(self.check.run())
             tasks.create_task(self.uplinks.run())
             tasks.create_task(RaGuard(self.switch).run())
-            tasks.create_task(fragments.run(self.switch))
-            tasks.create_task(hairpin.run(self.switch))
-            tasks.create_task(self.stale_connections.run())
-            tasks.create_task(nat_announcements.run(self.switch))
+            tasks.create_task(self.ovn_flows.run())
             tasks.create_task(NodeAnnotations(self.client, self.nodes, self._options.node_name, self.switch, self.host, self.objects).run())
             self.host.changes.listen(self.objects.changed)
+            self.ovn_flows.watch.changes.listen(self.objects.changed)
             if not self._options.non_primary:  # else the first plugin says it
                 condition = NetworkCondition(
-                    self.client, self.nodes, self._options.node_name, self._unavailable, lambda: self.check.warnings, self.objects
+                    self.client, self.nodes, self._options.node_name, self._unavailable, self._warnings, self.objects
                 )
                 tasks.create_task(condition.run())
             await asyncio.gather(*(reflector.synced() for reflector in reflectors))

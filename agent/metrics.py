@@ -1,4 +1,4 @@
-"""What the CNI costs on this node, by the names of Kube-OVN's metrics."""
+"""The agent's own metrics. Those of the CNI have Kube-OVN's names."""
 
 from __future__ import annotations
 
@@ -8,7 +8,7 @@ from contextlib import contextmanager
 
 from aiohttp import web
 from aiohttp.typedefs import Handler
-from prometheus_client import Counter, Histogram
+from prometheus_client import Counter, Gauge, Histogram
 
 OPERATIONS = Histogram(
     "cni_op_latency_seconds",
@@ -19,6 +19,7 @@ OPERATIONS = Histogram(
 ADDRESS = Counter("cni_wait_address_seconds", "Time that pods waited for the controller to give them an address.", ["node_name"])
 ROUTE = Counter("cni_wait_route_seconds", "Time that pods with an address waited for their port in OVN.", ["node_name"])
 FLOWS = Counter("cni_wait_connectivity_seconds", "Time that pods waited for their flows.", ["node_name"])
+OVN_UNSUPPORTED = Gauge("ovnloom_ovn_unsupported", "1 if the node runs a version of OVN whose pipeline the agent does not know.")
 
 
 class CniMetrics:

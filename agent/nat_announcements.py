@@ -9,32 +9,27 @@ A gateway port that moves here is also announced to the physical switches at onc
 from __future__ import annotations
 
 import asyncio
-import re
 import socket
 from functools import partial
 from ipaddress import IPv6Address
 from typing import NamedTuple
 
 from ovnloom.agent.announce import advertisement, location
-from ovnloom.agent.flow_keeper import FlowKeeper, monitor_flows
+from ovnloom.agent.flow_keeper import monitor_flows
 from ovnloom.agent.frames import ETHERTYPE_IPV6
 from ovnloom.agent.ovs import Switch
 from ovnloom.sdk import openflow
 from ovnloom.sdk.flow_monitor import ADDED, INITIAL, REMOVED, Pattern, Send, Update
+from ovnloom.sdk.openflow import Bits, Flow
+from ovnloom.sdk.pipeline import Pipeline, actions
+from ovnloom.sdk.pipeline import releases as ovn
+from ovnloom.sdk.pipeline.actions import Action, SetField, ToController
 
-LR_IN_ADMISSION, LR_IN_LEARN_NEIGHBOR, LR_IN_IP_INPUT, OUTPUT, LOCAL_OUTPUT = 8, 10, 11, 40, 43  # OpenFlow tables of OVN
+COOKIE = 0x6F766E6C6F6F6D05
+_PRIORITY = 65533
 _DELAYS = (1.0, 2.0, 4.0, 8.0)  # seconds, as for OVN's gratuitous ARP. A node that claims a port only for an instant stays silent
 _MOVE_DELAYS = (0.0, 0.05, 0.1, 0.2, 0.4, 0.8)  # until its claim is committed, OVN replaces the source by the MAC of the node
-_SOLICITATION, _MULTICAST, _MULTICAST_GROUP = 135, 1 << 40, 1 << 15
-_PATTERNS = (
-    Pattern({"eth_dst": openflow.Bits(_MULTICAST, _MULTICAST)}, table=LR_IN_ADMISSION),
-    Pattern({"eth_type": ETHERTYPE_IPV6, "ip_proto": socket.IPPROTO_ICMPV6, "icmpv6_type": _SOLICITATION}, table=LR_IN_IP_INPUT),
-    Pattern({"reg15": openflow.Bits(0, _MULTICAST_GROUP)}, table=LOCAL_OUTPUT),
-)
-_REDIRECT = re.compile(rb".{8}\0\x19\0\x10\0\x01\x1e\x04(.{4})", re.DOTALL)  # set_field:PORT->reg15 comes first, on the active gateway
-_PORT_MAC = re.compile(rb"\0\0\x23\x20\0\x07\x10\x2f\0\x01\xde\x10\0\0(.{6})", re.DOTALL)  # load:MAC->NXM_NX_XXREG0[64..111]
-# controller(userdata=…) with OVN's action nd_na. That of a distributed rule begins by setting eth.src.
-_ANSWER = re.compile(rb"\0\x03..\0\0\0\x03\0{4}(?:\0\x19\0\x10\x80\0\x08\x06(.{6}))?", re.DOTALL)
+_SOLICITATION, _MULTICAST, _WHOLE_MAC = 135, 1 << 40, 2**48 - 1
 
 # OVN's routers learn an announcement only on the node that sends it. Otherwise all nodes write the same MAC_Binding at once.
 # The source address tells announcements, and the mark those of this node.
@@ -43,11 +38,8 @@ _OF_OTHER_NODES: openflow.Match = {
     "eth_dst": _ALL_NODES,
     "eth_type": ETHERTYPE_IPV6,
     "ipv6_src": int(_SOURCE),
-    "pkt_mark": openflow.Bits(0, _OWN),
+    "pkt_mark": Bits(0, _OWN),
 }
-_NOT_LEARNED = openflow.Flow(
-    0x6F766E6C6F6F6D05, 65533, _OF_OTHER_NODES, openflow.resubmit(LR_IN_IP_INPUT), LR_IN_LEARN_NEIGHBOR, watched=True
-)
 
 
 class _Port(NamedTuple):
@@ -64,31 +56,52 @@ class _Served(NamedTuple):
 
 
 class _Announcer:
-    def __init__(self, switch: Switch, send: Send) -> None:
-        self._switch, self._send = switch, send
+    def __init__(self, switch: Switch, pipeline: Pipeline, send: Send) -> None:
+        self._switch, self._pipeline, self._send = switch, pipeline, send
         self._gateways: dict[bytes, _Port] = {}  # by flow: the ports that this node has claimed
         self._macs: dict[_Port, bytes] = {}
         self._served: dict[bytes, _Served] = {}  # by flow
         self._new: set[bytes] = set()
 
     def update(self, update: Update) -> None:
-        port = _Port(*(int.from_bytes(update.exact(name), "big") for name in ("metadata", "reg14")))
-        address = update.exact("nd_target")
+        router = int.from_bytes(update.exact(ovn.DATAPATH), "big")
+        port = _Port(router, int.from_bytes(update.exact(ovn.INPORT), "big"))
+        is_admission = update.table == self._pipeline.table("lr_in_admission")
         if update.event == REMOVED:
             self._served.pop(update.flow, None)
             self._gateways.pop(update.flow, None)
-            if update.flow[0] == LR_IN_ADMISSION:
+            if is_admission:
                 self._macs.pop(port, None)
-        elif update.flow[0] == LOCAL_OUTPUT:
-            if update.event == ADDED and (redirect := _REDIRECT.match(update.instructions)):
-                self._gateways[update.flow] = _Port(port.router, int.from_bytes(redirect[1], "big"))
+        elif is_admission:
+            if mac := _port_mac(actions.decode(update.instructions)):
+                self._macs[port] = mac
+        elif update.table == self._pipeline.tables.local_output:
+            self._note_claim(update, router)
+        else:
+            self._note_answer(update, port)
+
+    def _note_claim(self, update: Update, router: int) -> None:
+        """On the active gateway, the flow of the chassis redirect port begins by naming the router's port."""
+        if update.event != ADDED:
+            return
+        match actions.decode(update.instructions):
+            case [SetField(ovn.OUTPORT, number), *_]:
+                self._gateways[update.flow] = _Port(router, number)
                 self._new.add(update.flow)
-        elif mac := _PORT_MAC.search(update.instructions):
-            self._macs[port] = mac[1]
-        elif port.number and address != update.exact("ipv6_dst") and (answer := _ANSWER.search(update.instructions)):
-            self._served[update.flow] = _Served(port, address, answer[1])
-            if update.event != INITIAL:
-                self._new.add(update.flow)
+
+    def _note_answer(self, update: Update, port: _Port) -> None:
+        """Takes note of a flow that answers multicast solicitations. That of a distributed rule begins by setting the source MAC."""
+        address = update.exact("nd_target")
+        answer = actions.first(ToController, actions.decode(update.instructions))
+        if not port.number or address == update.exact("ipv6_dst") or not answer or answer.opcode != ovn.ADVERTISE_NEIGHBOR:
+            return
+        mac = None
+        match answer.actions:
+            case [SetField("eth_src", source), *_]:
+                mac = source.to_bytes(6, "big")
+        self._served[update.flow] = _Served(port, address, mac)
+        if update.event != INITIAL:
+            self._new.add(update.flow)
 
     def settled(self) -> None:
         # The flows of a router that is new on this node come in several changes.
@@ -112,13 +125,31 @@ class _Announcer:
                 self._output(port, advertisement(mac, address, _SOURCE.packed))
 
     def _output(self, port: _Port, frame: bytes) -> None:
-        fields = {"metadata": port.router, "reg15": port.number, "pkt_mark": _OWN}
-        actions = b"".join(openflow.set_field(*field) for field in fields.items()) + openflow.resubmit(OUTPUT)
-        self._send(openflow.PACKET_OUT, openflow.packet_out(actions, frame))
+        fields = {ovn.DATAPATH: port.router, ovn.OUTPORT: port.number, "pkt_mark": _OWN}
+        addressing = b"".join(openflow.set_field(name, value) for name, value in fields.items())
+        self._send(openflow.PACKET_OUT, openflow.packet_out(addressing + openflow.resubmit(self._pipeline.tables.output), frame))
 
 
-async def run(switch: Switch) -> None:
+def _port_mac(admission: list[Action]) -> bytes | None:
+    """Returns the MAC address that a router notes for the port through which a packet came."""
+    for action in admission:
+        if isinstance(action, SetField) and (action.field, action.mask) == (ovn.INPORT_MAC, _WHOLE_MAC << ovn.INPORT_MAC_SHIFT):
+            return (action.value >> ovn.INPORT_MAC_SHIFT).to_bytes(6, "big")
+    return None
+
+
+def flows(pipeline: Pipeline) -> list[Flow]:
+    """Returns the flow by which routers do not learn the announcements of other nodes."""
+    skip = openflow.resubmit(pipeline.table("lr_in_ip_input"))
+    return [Flow(COOKIE, _PRIORITY, _OF_OTHER_NODES, skip, pipeline.table("lr_in_learn_neighbor"))]
+
+
+async def run(switch: Switch, pipeline: Pipeline) -> None:
     """Runs until cancelled."""
-    name = "NAT announcements"
-    keeper = FlowKeeper(switch, name, lambda: openflow.add(_NOT_LEARNED))
-    await asyncio.gather(keeper.run(), monitor_flows(switch, name, _PATTERNS, partial(_Announcer, switch)))
+    solicitations = {"eth_type": ETHERTYPE_IPV6, "ip_proto": socket.IPPROTO_ICMPV6, "icmpv6_type": _SOLICITATION}
+    patterns = (
+        Pattern({"eth_dst": Bits(_MULTICAST, _MULTICAST)}, table=pipeline.table("lr_in_admission")),
+        Pattern(solicitations, table=pipeline.table("lr_in_ip_input")),
+        Pattern({ovn.OUTPORT: Bits(0, ovn.MULTICAST_GROUP)}, table=pipeline.tables.local_output),
+    )
+    await monitor_flows(switch, "NAT announcements", patterns, partial(_Announcer, switch, pipeline))

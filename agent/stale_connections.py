@@ -15,21 +15,23 @@ connections to the first VIP then get a backend of the second, even one of the o
 from __future__ import annotations
 
 import asyncio
-import re
 import socket
 import struct
 from collections import Counter
 from collections.abc import Callable, Iterable, Iterator
+from functools import partial
 from itertools import islice
 from typing import NamedTuple
 
 from ovnloom.agent.flow_keeper import monitor_flows
-from ovnloom.agent.fragments import CHK_LB_HAIRPIN
 from ovnloom.agent.ovs import Switch
 from ovnloom.agent.uplink import vswitchd
 from ovnloom.core.base.wait import Signal
 from ovnloom.sdk.flow_monitor import ADDED, REMOVED, Pattern, Send, Update
 from ovnloom.sdk.openflow import ECHO_REQUEST, EXPERIMENTER, Bits, tlv
+from ovnloom.sdk.pipeline import Pipeline, actions
+from ovnloom.sdk.pipeline.actions import Group, SourceNat
+from ovnloom.sdk.pipeline.releases import BALANCED
 
 # Each deletion walks the datapath's whole table. If more changes at once, a gateway port has moved or the node has joined a Vpc.
 MOST_AT_ONCE = 100
@@ -37,17 +39,9 @@ _LONGEST_REVALIDATION = 4.0  # seconds, on an overloaded switch
 _NICIRA, _CT_FLUSH = 0x2320, 32
 _ORIGINAL, _REPLY, _MARK, _MARK_MASK = 0, 1, 3, 4  # properties of that message
 _SOURCE, _DESTINATION, _SOURCE_PORT, _DESTINATION_PORT = range(4)  # of its tuples
-_BALANCED = 2  # in ct_mark: OVN's bit for connections of load balancers
 _NEW, _TRACKED = 0x01, 0x20  # in ct_state
 _REGISTERS = range(16)  # fields of the class 1
 _ETHERTYPES = (0x0800, 0x86DD)
-_GROUP = struct.pack("!HH", 22, 8)  # the action group, before its number
-_PATTERNS = (
-    Pattern({"ct_state": Bits(0, _TRACKED)}),
-    Pattern({"ct_mark": Bits(_BALANCED, _BALANCED)}, instructions=False, table=CHK_LB_HAIRPIN),
-    *(Pattern({"eth_type": ethertype, "ip_proto": socket.IPPROTO_UDP, "ct_state": Bits(_NEW, _NEW)}) for ethertype in _ETHERTYPES),
-)
-_SOURCE_NAT = re.compile(rb"\0\0\x23\x20\0\x24\0\0\0\x01\0(?:[\x01\x03](.{4})|[\x04\x0c](.{16}))", re.DOTALL)  # the action nat(src=…)
 
 
 class Translation(NamedTuple):
@@ -81,17 +75,20 @@ Target = Translation | Backend
 class _Groups:
     """Which group balances each VIP. A VIP is named by its ``unbalanced`` backend."""
 
-    def __init__(self) -> None:
-        self._by_flow: dict[bytes, bytes] = {}
-        self._released: dict[bytes, set[Backend]] = {}  # by group, the VIPs whose cached flows may still lead to it
-        self._taken: set[tuple[bytes, Backend]] = set()
+    def __init__(self, pipeline: Pipeline) -> None:
+        self._pipeline = pipeline
+        self._by_flow: dict[bytes, Group] = {}
+        self._released: dict[Group, set[Backend]] = {}  # by group, the VIPs whose cached flows may still lead to it
+        self._taken: set[tuple[Group, Backend]] = set()
 
     def update(self, update: Update) -> None:
-        before = self._by_flow.pop(update.flow, b"")
-        now = update.instructions[-4:] if update.event != REMOVED and update.instructions[-8:-4] == _GROUP else b""
+        before = self._by_flow.pop(update.flow, None)
+        now = None if update.event == REMOVED else actions.first(Group, actions.decode(update.instructions))
         if now:
             self._by_flow[update.flow] = now
-        if before == now or not (port := update.exact("udp_dst")) or not (address := update.exact("ipv4_dst", "ipv6_dst")):
+        address = update.exact("ipv4_dst", "ipv6_dst")
+        port = self._pipeline.vip_port(update)
+        if before == now or not address or not port:
             return
         vip = Backend(address, port, address, port)
         if before and vip not in (vips := self._released.setdefault(before, set())):
@@ -109,14 +106,14 @@ class _Groups:
 class _Targets:
     """It starts without a memory: a new switch has no flows yet, but its connections are valid."""
 
-    def __init__(self, send: Send, changed: Callable[[], None]) -> None:
+    def __init__(self, pipeline: Pipeline, send: Send, changed: Callable[[], None]) -> None:
         self.due: set[Target] = set()  # stale, and waiting for the switch to revalidate
         self.echoes = 0  # that the switch has answered
         self._send, self._changed = send, changed
         self._by_flow: dict[bytes, Target] = {}
         self._flows: Counter[Target] = Counter()  # of each target
         self._users: dict[Target, set[Target]] = {}  # of each VIP and external address
-        self._groups = _Groups()
+        self._groups = _Groups(pipeline)
         self._candidates: set[Target] = set()
 
     def update(self, update: Update) -> None:
@@ -175,11 +172,16 @@ class StaleConnections:
         self._deleting = False
         self._echo_lock = asyncio.Lock()
 
-    async def run(self) -> None:
+    async def run(self, pipeline: Pipeline) -> None:
         """Runs until cancelled."""
-        async with asyncio.TaskGroup() as tasks:
-            tasks.create_task(monitor_flows(self._switch, "stale connections", _PATTERNS, self._connected))
-            tasks.create_task(self._delete_when_due())
+        try:
+            async with asyncio.TaskGroup() as tasks:
+                tasks.create_task(monitor_flows(self._switch, "stale connections", _patterns(pipeline), partial(self._connected, pipeline)))
+                tasks.create_task(self._delete_when_due())
+        finally:
+            self._targets = None
+            self._deleting = False
+            self._changes.changed()
 
     async def deleted(self) -> None:
         """Waits until no deletion is pending for the flows that the bridge has now."""
@@ -187,8 +189,8 @@ class StaleConnections:
         await self._changes.wait_until(lambda: not self._deleting and not self._has_due())
         await self._round_trip()
 
-    def _connected(self, send: Send) -> _Targets:
-        self._targets = _Targets(send, self._changes.changed)
+    def _connected(self, pipeline: Pipeline, send: Send) -> _Targets:
+        self._targets = _Targets(pipeline, send, self._changes.changed)
         return self._targets
 
     def _has_due(self) -> bool:
@@ -220,6 +222,13 @@ class StaleConnections:
             await self._changes.wait_until(lambda: targets.echoes > before or targets is not self._targets)
 
 
+def _patterns(pipeline: Pipeline) -> list[Pattern]:
+    source_nat = Pattern({"ct_state": Bits(0, _TRACKED)})
+    backends = Pattern({"ct_mark": Bits(BALANCED, BALANCED)}, instructions=False, table=pipeline.tables.lb_hairpin)
+    vips = [Pattern({"eth_type": ethertype, **pipeline.udp_vip_match(), "ct_state": Bits(_NEW, _NEW)}) for ethertype in _ETHERTYPES]
+    return [source_nat, backends, *vips]
+
+
 def _deletions(gone: Target) -> Iterator[bytes]:
     """Of a translation: for connections that went out with the external address, and for those that came in by it."""
     if isinstance(gone, Backend):
@@ -237,13 +246,14 @@ def _deletions(gone: Target) -> Iterator[bytes]:
 def _deletion(tuples: dict[int, bytes], protocol: int = 0, *, balanced_too: bool = False) -> bytes:
     properties = b"".join(tlv(direction, bytes(4) + ends) for direction, ends in tuples.items() if ends)
     if not balanced_too:
-        properties += tlv(_MARK, struct.pack("!I", 0)) + tlv(_MARK_MASK, struct.pack("!I", _BALANCED))
+        properties += tlv(_MARK, struct.pack("!I", 0)) + tlv(_MARK_MASK, struct.pack("!I", BALANCED))
     return struct.pack("!IIB7x", _NICIRA, _CT_FLUSH, protocol) + properties
 
 
 def _target(flow: Update) -> Target | None:
-    source, action = flow.exact("ipv4_src", "ipv6_src"), _SOURCE_NAT.search(flow.instructions)
-    return Translation(source, action[1] or action[2]) if action else _hairpin_backend(flow, source)
+    source = flow.exact("ipv4_src", "ipv6_src")
+    source_nat = actions.first(SourceNat, actions.decode(flow.instructions))
+    return Translation(source, source_nat.address) if source_nat else _hairpin_backend(flow, source)
 
 
 def _hairpin_backend(flow: Update, source: bytes) -> Backend | None:

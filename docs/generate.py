@@ -119,6 +119,7 @@ MODULES = {
     "The kernel in a node worker: `ovnloom.sdk.kernel`": "kernel",
     "OpenFlow in a node worker: `ovnloom.sdk.openflow`": "openflow",
     "Changes of a bridge's flows: `ovnloom.sdk.flow_monitor`": "flow_monitor",
+    "Where OVN's stages are in a bridge: `ovnloom.sdk.pipeline`": "pipeline",
     "Addresses and blocks as text: `ovnloom.sdk.net`": "net",
     "How texts in fields are written: `ovnloom.sdk.formats`": "formats",
     "Names that several plugins share: `ovnloom.sdk.names`": "names",

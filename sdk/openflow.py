@@ -19,10 +19,13 @@ __all__ = [
 HELLO, ERROR, ECHO_REQUEST, ECHO_REPLY, EXPERIMENTER, FLOW_REMOVED, PACKET_OUT = 0, 1, 2, 3, 4, 11, 13
 PACKET_IN, FLOW_MOD, MULTIPART_REPLY = 10, 14, 19
 CONTROLLER = 0xFFFFFFFD  # the port
+ALL_TABLES = 0xFF
 _SET_CONFIG, _MULTIPART_REQUEST, _SET_ASYNC, _METER_MOD = 9, 18, 28, 29
 _ADD, _MODIFY, _MODIFY_STRICT, _DELETE, _NOBODY = 0, 1, 2, 3, 0xFFFFFFFF
 _APPLY_ACTIONS, _VENDOR, _WHOLE_COOKIE = 4, 0x2320, 2**64 - 1
 _TELL_REMOVAL = 1
+_ONF, _BUNDLE_CONTROL, _BUNDLE_ADD = 0x4F4E4600, 2300, 2301  # the extension that OpenFlow 1.4 has built in
+_OPEN, _COMMIT, _ATOMIC_AND_ORDERED = 0, 4, 3
 HEADER = struct.Struct("!BBHI")  # version, type, length of the whole message, number of the request
 
 _BASIC, _NICIRA = 0x8000, 1
@@ -31,6 +34,7 @@ FIELDS = {
     "in_port": (_BASIC, 0, 4),
     "metadata": (_BASIC, 2, 8),
     "eth_dst": (_BASIC, 3, 6),
+    "eth_src": (_BASIC, 4, 6),
     "eth_type": (_BASIC, 5, 2),
     "ip_proto": (_BASIC, 10, 1),
     "ipv4_src": (_BASIC, 11, 4),
@@ -50,6 +54,7 @@ FIELDS = {
     "ct_state": (_NICIRA, 105, 4),
     "ct_zone": (_NICIRA, 106, 2),
     "ct_mark": (_NICIRA, 107, 4),
+    "xxreg0": (_NICIRA, 111, 16),
     "ct_nw_dst": (_NICIRA, 121, 4),
     "ct_ipv6_dst": (_NICIRA, 123, 16),
     "ct_tp_dst": (_NICIRA, 125, 2),
@@ -127,6 +132,16 @@ def add(flow: Flow) -> bytes:
 def delete(cookie: int, table: int = 0) -> bytes:
     """Deletes all flows with *cookie* from *table*."""
     return message(FLOW_MOD, _flow_mod(Flow(cookie, 0, {}, table=table), _DELETE, encoded_match({})))
+
+
+def bundle(changes: Iterable[bytes]) -> bytes:
+    """Applies the messages *changes* in their order, as one transaction."""
+
+    def part(kind: int, step: int, body: bytes = b"") -> bytes:
+        return message(EXPERIMENTER, struct.pack("!IIIHH", _ONF, kind, 0, step, _ATOMIC_AND_ORDERED) + body)
+
+    added = b"".join(part(_BUNDLE_ADD, 0, change) for change in changes)
+    return part(_BUNDLE_CONTROL, _OPEN) + added + part(_BUNDLE_CONTROL, _COMMIT)
 
 
 def modification(flow: Flow, match: bytes) -> bytes:

@@ -57,6 +57,8 @@ def environment_faults(facts: Mapping[str, str], condition: Mapping[str, str] | 
     errors = [f"Error: {error}" for error in runtime.get("errors", ())]
     cni = [*(errors or configuration_faults(facts)), *runtime.get("warnings", ())]
     system = [f"Error: {condition.get('message')}"] if condition.get("status") == "True" and not errors else []
+    if condition.get("reason") == "UnsupportedOvnVersion":
+        system.append(f"Error: {condition['message']}")
     if facts["probing"].strip() == "0":
         system.append("net.ipv4.tcp_mtu_probing is 0: where a path has a smaller MTU and drops ICMP, connections hang; 1 finds it out")
     if facts["recycle"].strip() == "1":

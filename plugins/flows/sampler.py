@@ -18,6 +18,7 @@ from ovnloom.plugins.flows.samples import MAX_SAMPLES, Report, Sample
 from ovnloom.sdk import flow_monitor, openflow, ovn
 from ovnloom.sdk.flow_monitor import Send, Update
 from ovnloom.sdk.node import BRIDGE
+from ovnloom.sdk.pipeline import Pipeline, PipelineWatch, Signature, Unsupported
 
 log = structlog.get_logger()
 
@@ -28,15 +29,25 @@ _METER_EXISTS = bytes.fromhex("000c0001")
 
 
 class _Tapper:
-    def __init__(self, send: Send) -> None:
-        self._send = send
+    """Taps the flows of a whole change, unless that has also moved OVN's stages: a tap in the wrong stage would overwrite a register."""
+
+    def __init__(self, pipeline: Pipeline, wanted: taps.Taps, send: Send) -> None:
+        self._pipeline, self._taps, self._send = pipeline, wanted, send
+        self._signature = Signature()
+        self._modifications: dict[bytes, bytes] = {}  # by flow
 
     def update(self, update: Update) -> None:
-        if update.event != flow_monitor.REMOVED and (actions := taps.tapped(update)):
-            self._send(openflow.FLOW_MOD, update.with_actions(actions))
+        self._signature.update(update)
+        self._modifications.pop(update.flow, None)
+        if update.event != flow_monitor.REMOVED and (actions := self._taps.tapped(update)) is not None:
+            self._modifications[update.flow] = update.with_actions(actions)
 
     def settled(self) -> None:
-        """Each flow is tapped by itself."""
+        if not self._signature.fits(self._pipeline):
+            return
+        for modification in self._modifications.values():
+            self._send(openflow.FLOW_MOD, modification)
+        self._modifications.clear()
 
 
 class _Losses:
@@ -60,17 +71,29 @@ class _Losses:
 
 
 class Sampler:
-    """*folder* has the sockets of Open vSwitch."""
+    """*folder* has the sockets of Open vSwitch, and *ovn_folder* that of ovn-controller."""
 
-    def __init__(self, rate: int, folder: Path = Path("/run/openvswitch")) -> None:
+    def __init__(self, rate: int, folder: Path = Path("/run/openvswitch"), ovn_folder: Path = Path("/run/ovn")) -> None:
         self._rate, self._folder = rate, folder
+        self._watch = PipelineWatch(folder, ovn_folder)
+        self._former: Pipeline | None = None
         self._samples, self._lost, self._news = Counter[Sample](), 0, asyncio.Event()
         self._since = 0.0  # the time of the oldest sample
 
     async def run(self) -> None:
         """Until cancelled. Then the switch stops sampling."""
         async with asyncio.TaskGroup() as tasks:
-            tasks.create_task(self._stay_connected(partial(flow_monitor.follow, "flows", taps.PATTERNS, _Tapper)))
+            tasks.create_task(self._watch.run())
+            tasks.create_task(self._watch.keep(self._sample))
+
+    async def _sample(self, layout: Pipeline | Unsupported) -> None:
+        if isinstance(layout, Unsupported):  # the Node's condition says so
+            return
+        wanted = taps.Taps(layout, self._former)
+        self._former = layout
+        follow = partial(flow_monitor.follow, "flows", [*wanted.patterns, *Signature.PATTERNS], partial(_Tapper, layout, wanted))
+        async with asyncio.TaskGroup() as tasks:
+            tasks.create_task(self._stay_connected(follow))
             tasks.create_task(self._stay_connected(self._receive))
 
     async def report(self) -> Report:

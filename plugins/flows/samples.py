@@ -10,6 +10,8 @@ from typing import Annotated
 
 import msgspec
 
+from ovnloom.sdk.pipeline import releases as ovn
+
 GROUP = "flows.ovnloom.io"
 MAX_SAMPLES = 5_000  # different ones in a report
 PROTOCOLS = {1: "icmp", 6: "tcp", 17: "udp", 58: "icmp", 132: "sctp"}
@@ -18,7 +20,6 @@ _WITH_PORTS, _TCP, _IPV6_FRAGMENT = (6, 17, 132), 6, 44
 _FIN_OR_RST = 0b101
 _ICMPV6, _DISCOVERY = 58, range(133, 138)
 _REPLY, _INVALID, _DNAT = 1 << 3, 1 << 4, 1 << 7  # of ct_state
-_LOOPBACK = 1  # in reg10
 
 Port = Annotated[int, msgspec.Meta(ge=0, le=65535)]
 Text = Annotated[str, msgspec.Meta(max_length=320)]
@@ -70,7 +71,7 @@ class Report(msgspec.Struct, array_like=True):
 
 def read(metadata: Mapping[str, int], frame: bytes) -> Sample | None:
     """``None`` for what says nothing about who asked whom: replies, the ends of connections, and frames that are cut off."""
-    point, state = Point(metadata["reg9"]), metadata.get("ct_state", 0)
+    point, state = Point(metadata[ovn.SCRATCH]), metadata.get("ct_state", 0)
     try:
         source, destination, protocol, payload = _headers(frame)
         port = struct.unpack_from("!2xH", payload)[0] if protocol in _WITH_PORTS else 0
@@ -81,13 +82,12 @@ def read(metadata: Mapping[str, int], frame: bytes) -> Sample | None:
     except (struct.error, IndexError):
         return None
     if point is Point.NEXT_HOP:  # the last route of a Vpc leads to the router itself, so that its policies see all packets
-        hop_and_router = [(0, 5)] if len(source) == 4 else zip(range(4), range(4, 8), strict=True)
-        if not metadata.get("reg0") or any(metadata.get(f"reg{hop}") != metadata.get(f"reg{own}") for hop, own in hop_and_router):
+        if not _is_own_next_hop(metadata, 4 if len(source) == 4 else 6):
             return None
         point = Point.NO_ROUTE
     if state & _INVALID and point in (Point.EGRESS_ACL, Point.INGRESS_ACL):
         point = Point.INVALID
-    if point is Point.ARRIVAL and metadata.get("reg10", 0) & _LOOPBACK:  # a Pod has asked itself through a Service
+    if point is Point.ARRIVAL and metadata.get(ovn.FLAGS, 0) & ovn.LOOPBACK:  # a Pod has asked itself through a Service
         source = destination
     vip, vip_port = "", 0
     if state & _DNAT and point in (Point.DEPARTURE, Point.EGRESS_ACL):
@@ -95,8 +95,14 @@ def read(metadata: Mapping[str, int], frame: bytes) -> Sample | None:
         vip, vip_port = _text(asked.to_bytes(len(source), "big")), metadata.get("ct_tp_dst", 0)
     mac = frame[:6].hex(":") if point in (Point.ARRIVAL, Point.INGRESS_ACL) else ""
     ofport = metadata.get("in_port", 0) if point is Point.SENDER_SECURITY else 0
-    datapath, cookie = metadata.get("metadata", 0), metadata.get("reg3", 0)
+    datapath, cookie = metadata.get(ovn.DATAPATH, 0), metadata.get(ovn.OBSERVATION_POINT, 0)
     return Sample(point, datapath, _text(source), _text(destination), protocol, port, cookie, vip, vip_port, mac, ofport)
+
+
+def _is_own_next_hop(metadata: Mapping[str, int], version: int) -> bool:
+    next_hop = [metadata.get(register) for register in ovn.NEXT_HOP[version]]
+    own_address = [metadata.get(register) for register in ovn.OWN_ADDRESS[version]]
+    return bool(next_hop[0]) and next_hop == own_address
 
 
 def _headers(frame: bytes) -> tuple[bytes, bytes, int, bytes]:

@@ -6,53 +6,39 @@ An addition leaves the flow's own actions as they are. Without our tables it doe
 from __future__ import annotations
 
 from collections.abc import Iterator
+from typing import NamedTuple
 
 from ovnloom.plugins.flows.samples import Point
 from ovnloom.sdk import openflow
 from ovnloom.sdk.flow_monitor import Pattern, Update
 from ovnloom.sdk.openflow import Bits, Flow, Match
+from ovnloom.sdk.pipeline import Pipeline, is_logical
+from ovnloom.sdk.pipeline import releases as ovn
+from ovnloom.sdk.pipeline.actions import Resubmit, SetField, decode
 
-# The OpenFlow tables of stages of OVN 25.03 (ovn-northd(8)). Switches and routers share them.
-TABLES = {
-    "ls_in_apply_port_sec": 9,
-    "ls_in_acl_eval": 16,
-    "lr_in_dnat": 17,
-    "ls_in_acl_action": 18,
-    "ls_in_lb": 21,
-    "lr_in_ip_routing": 23,
-    "lr_in_policy": 25,
-    "ls_in_acl_after_lb_eval": 26,
-    "ls_in_acl_after_lb_action": 28,
-    "lr_in_arp_request": 33,
-    "ls_in_l2_unknown": 37,
-    "ls_out_acl_eval": 51,
-    "ls_out_acl_action": 53,
-    "ls_out_apply_port_sec": 57,
-}
 _DROPS = {
-    TABLES["ls_in_apply_port_sec"]: Point.SENDER_SECURITY,
-    TABLES["lr_in_dnat"]: Point.NO_ENDPOINTS,
-    TABLES["ls_in_acl_action"]: Point.EGRESS_ACL,
-    TABLES["ls_in_lb"]: Point.NO_ENDPOINTS,
-    TABLES["lr_in_ip_routing"]: Point.NO_ROUTE,
-    TABLES["lr_in_policy"]: Point.ROUTER_POLICY,
-    TABLES["ls_in_acl_after_lb_action"]: Point.EGRESS_ACL,
-    TABLES["ls_in_l2_unknown"]: Point.UNKNOWN_MAC,
-    TABLES["ls_out_acl_action"]: Point.INGRESS_ACL,
-    TABLES["ls_out_apply_port_sec"]: Point.RECEIVER_SECURITY,
+    "ls_in_apply_port_sec": Point.SENDER_SECURITY,
+    "ls_in_acl_action": Point.EGRESS_ACL,
+    "ls_in_lb": Point.NO_ENDPOINTS,
+    "ls_in_acl_after_lb_action": Point.EGRESS_ACL,
+    "ls_in_l2_unknown": Point.UNKNOWN_MAC,
+    "ls_out_acl_action": Point.INGRESS_ACL,
+    "ls_out_apply_port_sec": Point.RECEIVER_SECURITY,
+    "lr_in_dnat": Point.NO_ENDPOINTS,
+    "lr_in_ip_routing": Point.NO_ROUTE,
+    "lr_in_policy": Point.ROUTER_POLICY,
 }
-_PASSES = {TABLES["ls_in_acl_after_lb_action"]: Point.DEPARTURE, TABLES["ls_out_acl_action"]: Point.ARRIVAL}
-_ACL_TABLES, _ACL_PRIORITIES = {table for stage, table in TABLES.items() if stage.endswith("_eval")}, range(1000, 33768)
-_NEXT_HOP = TABLES["lr_in_arp_request"]
-_TO_CONTROLLER = (TABLES["lr_in_dnat"], TABLES["ls_in_lb"], _NEXT_HOP)  # here only flows count that ask ovn-controller
-PATTERNS = [Pattern({}, table=table, out_port=openflow.CONTROLLER) for table in _TO_CONTROLLER]
-PATTERNS += [Pattern({}, table=table) for table in TABLES.values() if table not in _TO_CONTROLLER]
+_PASSES = {"ls_in_acl_after_lb_action": Point.DEPARTURE, "ls_out_acl_action": Point.ARRIVAL}
+_ACL_EVALUATIONS = ("ls_in_acl_eval", "ls_in_acl_after_lb_eval", "ls_out_acl_eval")
+_ACL_ACTIONS = ("ls_in_acl_action", "ls_in_acl_after_lb_action", "ls_out_acl_action")
+_NEXT_HOP = "lr_in_arp_request"
+_TO_CONTROLLER = ("ls_in_lb", "lr_in_dnat", _NEXT_HOP)  # here only flows count that ask ovn-controller
 
 CONTROLLER_ID = 0x6F6C
 GROUPS = 16  # of ports. Each has its own meters, so that a busy Pod hides the flows of few others
 BURST = 250  # packets. The switch queues 1,024 for all controllers, so a Pod's burst must leave room for ovn-controller's
 METERS = range(0x6F6C0000, 0x6F6C0000 + 2 * GROUPS)
-_PASSED, _DROPPED, _COPY_PASSED, _COPY_DROPPED = _OWN_TABLES = 241, 242, 243, 244  # OVN does not use them
+_PASSED, _DROPPED, _COPY_PASSED, _COPY_DROPPED = _OWN_TABLES = ovn.SAMPLING_TABLES
 _COOKIE, _MARK = 0x6F766E6C6F6F6D06, openflow.note(b"flows1")
 _HEADERS = 160  # bytes of a frame
 _NEW, _RELATED, _TRACKED = 1 << 0, 1 << 2, 1 << 5  # of ct_state
@@ -60,27 +46,94 @@ _SYN, _ACK = 0x02, 0x10
 _IPV4, _IPV6 = _FAMILIES = {"eth_type": 0x0800}, {"eth_type": 0x86DD}
 
 
-def tapped(flow: Update) -> bytes:
-    """The actions of *flow* with our addition; empty if it needs none, or has it.
+class _Tap(NamedTuple):
+    """An addition. It may keep the flow's cookie as the rule that decides, and may have the packet sampled at *point*."""
 
-    The rule that decides is kept in reg3, which OVN reserves for the observation point of its own samples.
+    notes_rule: bool = False
+    point: Point | None = None
+
+    def encoded(self, cookie: int) -> bytes:
+        note_rule = openflow.set_field(ovn.OBSERVATION_POINT, cookie) if self.notes_rule else b""
+        table = _PASSED if self.point in _PASSES.values() else _DROPPED
+        call = _call(table, self.point) if self.point else b""
+        return _MARK + note_rule + call
+
+
+class Taps:
+    """The additions to OVN's flows in a bridge with the layout *pipeline*. ``patterns`` select the flows that may need a change.
+
+    A flow that is the same in the *former* layout stays through an upgrade of northd, with the tap of another stage. That is corrected.
     """
-    if not 0 < flow.cookie < 2**32:  # it is not of a logical flow
-        return b""
+
+    def __init__(self, pipeline: Pipeline, former: Pipeline | None = None) -> None:
+        self._stages = _stages(pipeline)
+        self.patterns = [_pattern(table, stage) for table, stage in self._stages.items()]
+        if former:
+            self.patterns += [_pattern(table, stage) for table, stage in _stages(former).items()]
+
+    def tapped(self, flow: Update) -> bytes | None:
+        """Returns the actions that *flow* should have; ``None`` if it has them."""
+        if not is_logical(flow):
+            return None
+        present, actions = _split(flow)
+        names = {name for name, _ in actions}
+        if "other" in names:  # such as a conjunction
+            return None
+        own = b"".join(action for _, action in actions)
+        stage = self._stages.get(flow.table)
+        wanted = _tap(stage, flow, names, goes_on=own.endswith(openflow.resubmit(flow.table + 1))) if stage else None
+        if wanted == present:
+            return None
+        return wanted.encoded(flow.cookie) + own if wanted else own
+
+
+def _stages(pipeline: Pipeline) -> dict[int, str]:
+    return {pipeline.table(stage): stage for stage in (*_DROPS, *_ACL_EVALUATIONS, _NEXT_HOP)}
+
+
+def _pattern(table: int, stage: str) -> Pattern:
+    return Pattern({}, table=table, out_port=openflow.CONTROLLER) if stage in _TO_CONTROLLER else Pattern({}, table=table)
+
+
+def _split(flow: Update) -> tuple[_Tap | None, list[tuple[str, bytes]]]:
+    """Returns the tap of *flow*, and OVN's own actions with their names."""
     actions = list(openflow.actions_of(flow.instructions))
-    names, own = {name for name, _ in actions}, b"".join(action for _, action in actions)
-    if "other" in names:  # such as our mark, or a conjunction
-        return b""
-    rule = openflow.set_field("reg3", flow.cookie)
-    if "resubmit" not in names and (point := _DROPS.get(flow.table)):
-        return _MARK + (rule if point is Point.ROUTER_POLICY else b"") + _call(_DROPPED, point) + own
-    if flow.table == _NEXT_HOP:
-        return _MARK + _call(_DROPPED, Point.NEXT_HOP) + own
-    if flow.table in _PASSES and own.endswith(openflow.resubmit(flow.table + 1)):
-        return _MARK + _call(_PASSED, _PASSES[flow.table]) + own
-    if flow.table in _ACL_TABLES and flow.priority in _ACL_PRIORITIES and "set_field" in names:  # `pass` sets no verdict
-        return _MARK + rule + own
-    return b""
+    if not actions or actions[0][1] != _MARK:
+        return None, actions
+    decoded = decode(flow.instructions)
+    length, tap = 1, _Tap()
+    match decoded[length:]:
+        case [SetField(ovn.OBSERVATION_POINT, flow.cookie), *_]:
+            length += 1
+            tap = tap._replace(notes_rule=True)
+    match decoded[length:]:
+        case [_, SetField(ovn.SCRATCH, point), Resubmit(table), _, *_] if table in _OWN_TABLES:
+            length += 4
+            tap = tap._replace(point=Point(point))
+    return tap, actions[length:]
+
+
+def _tap(stage: str, flow: Update, names: set[str], *, goes_on: bool) -> _Tap | None:
+    """Returns the tap for a flow of *stage*. *names* are those of its own actions."""
+    if stage in _ACL_EVALUATIONS:
+        decides = flow.priority in ovn.ACL_PRIORITIES and "set_field" in names  # `pass` sets no verdict
+        return _Tap(notes_rule=True) if decides else None
+    if stage in _TO_CONTROLLER and "controller" not in names:
+        return None
+    if stage == _NEXT_HOP:
+        return _Tap(point=Point.NEXT_HOP)
+    if stage in _ACL_ACTIONS and not _acts_on_verdict(flow, goes_on=goes_on):
+        return None
+    if "resubmit" not in names:
+        return _Tap(notes_rule=_DROPS[stage] is Point.ROUTER_POLICY, point=_DROPS[stage])
+    return _Tap(point=_PASSES[stage]) if stage in _PASSES and goes_on else None
+
+
+def _acts_on_verdict(flow: Update, *, goes_on: bool) -> bool:
+    """Tells the flows of a switch's stage from those of the router's stage in the same table, which may drop too."""
+    register = openflow.FIELDS[ovn.ACL_VERDICT][:2]
+    is_default = flow.priority == 0 and goes_on
+    return is_default or any(field[:2] == register for field in flow.fields)
 
 
 def installation(rate: int) -> bytes:
@@ -95,7 +148,7 @@ def removal() -> bytes:
 
 
 def _call(table: int, point: Point) -> bytes:
-    return openflow.push("reg9") + openflow.set_field("reg9", point) + openflow.resubmit(table) + openflow.pop("reg9")
+    return openflow.push(ovn.SCRATCH) + openflow.set_field(ovn.SCRATCH, point) + openflow.resubmit(table) + openflow.pop(ovn.SCRATCH)
 
 
 def _filters() -> Iterator[Flow]:
@@ -103,7 +156,7 @@ def _filters() -> Iterator[Flow]:
     ignored: list[Match] = [{**family, "ip_frag": Bits(3, 3)} for family in _FAMILIES]
     ignored.append({"eth_dst": Bits(1 << 40, 1 << 40)})
     yield from (Flow(_COOKIE, 2, match, table=table) for table in (_PASSED, _DROPPED) for match in ignored)
-    yield Flow(_COOKIE, 3, {"reg13": Bits(0, 0xFFFF)}, table=_PASSED)  # ports of and to routers have no conntrack zone
+    yield Flow(_COOKIE, 3, {ovn.PORT_ZONE: ovn.NO_PORT_ZONE}, table=_PASSED)  # ports of and to routers have no conntrack zone
 
     passed, dropped = openflow.resubmit(_COPY_PASSED), openflow.resubmit(_COPY_DROPPED)
     yield Flow(_COOKIE, 1, {"ct_state": Bits(_TRACKED | _NEW, _TRACKED | _NEW | _RELATED)}, passed, _PASSED)
@@ -112,10 +165,10 @@ def _filters() -> Iterator[Flow]:
     yield from (Flow(_COOKIE, 0, {**match, "ct_state": Bits(0, _TRACKED)}, passed, _PASSED) for match in openings)
 
     yield from (Flow(_COOKIE, 1, family, dropped, _DROPPED) for family in _FAMILIES)
-    yield Flow(_COOKIE, 3, {"eth_type": 0x0806, "reg9": Point.SENDER_SECURITY}, dropped, _DROPPED)  # a false address gets no further
+    yield Flow(_COOKIE, 3, {"eth_type": 0x0806, ovn.SCRATCH: Point.SENDER_SECURITY}, dropped, _DROPPED)  # a false address stops here
 
 
 def _copies() -> Iterator[Flow]:
     for number, meter in enumerate(METERS):
-        group, table = {"reg13": Bits(number % GROUPS, GROUPS - 1)}, _COPY_PASSED + number // GROUPS
+        group, table = {ovn.PORT_ZONE: Bits(number % GROUPS, GROUPS - 1)}, _COPY_PASSED + number // GROUPS
         yield Flow(_COOKIE, 1, group, openflow.controller(CONTROLLER_ID, meter, _HEADERS), table)

@@ -84,7 +84,7 @@ class Bed:
         self.node = node
         self.socket = node.home / "cni.sock"
         config = config or Config()
-        files = {"cni_socket": str(self.socket), "conf_dir": str(node.home / "net.d")}
+        files = {"cni_socket": str(self.socket), "conf_dir": str(node.home / "net.d"), "ovn_dir": str(node.home)}
         options = Options("node1", ovs_socket=node.endpoint, timeout=timeout, non_primary=config.cluster.non_primary_cni, **files)
         self.agent = Agent(load(AGENT, config), Client(Access("http://127.0.0.1:1")), options)
         self.pages = self.agent.attaching._ip_objects = Pages()  # type: ignore[assignment]  # it asks the API server

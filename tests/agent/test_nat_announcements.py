@@ -12,6 +12,7 @@ from ovnloom.agent import nat_announcements
 from ovnloom.agent.announce import location
 from ovnloom.sdk import openflow
 from ovnloom.sdk.flow_monitor import ADDED, Update
+from ovnloom.sdk.pipeline import Pipeline, releases
 
 ROUTER, PORT, MAC = 5, 2, bytes.fromhex("0a0000000007")
 
@@ -23,9 +24,10 @@ def added(table: int, match: openflow.Match, instructions: bytes) -> Update:
 
 
 SET_PORT = bytes.fromhex("0004 0018 00000000  0019 0010 00011e04") + PORT.to_bytes(4, "big") + bytes(4)  # as the switch encodes them
-LOAD_MAC = bytes.fromhex("00002320 0007 102f 0001de10 0000") + MAC
-CLAIM = added(nat_announcements.LOCAL_OUTPUT, {"metadata": ROUTER, "reg15": 3}, SET_PORT)
-ADMISSION = added(nat_announcements.LR_IN_ADMISSION, {"metadata": ROUTER, "reg14": PORT}, LOAD_MAC)
+LOAD_MAC = bytes.fromhex("0004 0020 00000000  ffff 0018 00002320 0007 102f 0001de10 0000") + MAC
+PIPELINE = Pipeline(releases.RELEASES[-1], releases.RELEASES[-1])
+CLAIM = added(PIPELINE.tables.local_output, {"metadata": ROUTER, "reg15": 3}, SET_PORT)
+ADMISSION = added(PIPELINE.table("lr_in_admission"), {"metadata": ROUTER, "reg14": PORT}, LOAD_MAC)
 
 
 @pytest.mark.parametrize("changes", [(CLAIM, ADMISSION), (ADMISSION, CLAIM)], ids=["claim first", "MAC first"])
@@ -35,7 +37,7 @@ def test_a_port_is_announced_when_both_its_claim_and_its_mac_are_known(
     monkeypatch.setattr(nat_announcements, "_MOVE_DELAYS", (0.0,))
     sent: list[bytes] = []
     switch: Any = SimpleNamespace(interfaces={})
-    announcer = nat_announcements._Announcer(switch, lambda kind, body: sent.append(body))
+    announcer = nat_announcements._Announcer(switch, PIPELINE, lambda kind, body: sent.append(body))
 
     async def report(update: Update) -> None:
         announcer.update(update)

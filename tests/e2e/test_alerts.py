@@ -328,6 +328,38 @@ def northd_is_paused(scene: Scene) -> Iterator[None]:
         scene.in_central("ovs-appctl", "-t", "/run/ovn/ovn-northd.ctl", "resume")
 
 
+OTHER_VERSION = """
+sed "s/$(ovn-controller --version | sed -n '1s/.* //p')/99.03.0/g" /usr/bin/ovn-controller > /var/log/ovn/other
+chmod +x /var/log/ovn/other
+mount --bind /var/log/ovn/other /usr/bin/ovn-controller
+"""
+
+
+@causes(alert("OvnloomOvnUnsupported", instance="{node2}:10665"))
+def ovn_is_of_an_unknown_version(scene: Scene) -> Iterator[None]:
+    """It is the real ovn-controller with another number in its file. It keeps the flows, so only a new agent asks for the version."""
+    cluster = scene.cluster
+
+    def restart_controller_after(script: str) -> None:
+        pid = cluster.on(WORKER, "cat", "/run/ovn/ovn-controller.pid").strip()
+        cluster.on(WORKER, "nsenter", "--target", pid, "--mount", "--root", "sh", "-ec", script)
+        cluster.on(WORKER, "kill", pid)
+
+    def reason() -> str:
+        conditions = cluster.get("node", WORKER)["status"]["conditions"]
+        return next(condition["reason"] for condition in conditions if condition["type"] == "NetworkUnavailable")
+
+    restart_controller_after(OTHER_VERSION)
+    try:
+        cluster.kubectl("-n", "kube-system", "delete", "pod", "--selector=app=kube-ovn-cni", f"--field-selector=spec.nodeName={WORKER}")
+        cluster.eventually(lambda: reason() == "UnsupportedOvnVersion", "the condition of the Node")
+        cluster.pings(cluster.pod("default", "a1"), cluster.pod("default", "a2").addresses[cluster.families[0]])
+        yield
+    finally:
+        restart_controller_after("umount --lazy /usr/bin/ovn-controller; rm /var/log/ovn/other")
+    cluster.eventually(lambda: reason() != "UnsupportedOvnVersion", "the end of the condition")
+
+
 @causes(alert("OvnloomControllerDown"), alert("OvnloomPortsUnbound", nodeName=WORKER))
 def a_port_is_lost_while_no_controller_runs(scene: Scene) -> Iterator[None]:
     with scene.stopped(CONTROLLER):
@@ -449,6 +481,7 @@ TOGETHER = {  # causes that do not disturb each other
         *(the_router_is_gone, the_cable_of_a_tunnel_is_pulled, northd_is_paused),
     ),
     "no controller, a large database": (a_port_is_lost_while_no_controller_runs, a_database_grows_and_cannot_be_compacted),
+    "unknown OVN": (ovn_is_of_an_unknown_version,),
     "held deletions": (many_objects_vanish_while_no_controller_runs,),
     "no ovn-central": (central_is_stopped_and_renews_no_certificate,),
     "full disk": (the_disk_is_full,),

@@ -4,12 +4,10 @@ from __future__ import annotations
 
 import asyncio
 import socket
-from collections.abc import AsyncIterator
 from contextlib import AsyncExitStack, suppress
 
 import pytest
 
-from ovnloom.agent import fragments
 from ovnloom.plugins.acl.plugin import AclPlugin
 from ovnloom.sdk.names import IP_ADDRESS, LOGICAL_SWITCH
 from ovnloom.sdk.testing import pod
@@ -25,13 +23,6 @@ from tests.plugins.underlay.objects import manifest
 __all__ = ["a_node", "bed", "site"]
 pytestmark = [pytest.mark.node, pytest.mark.ovn]
 DATAGRAM = bytes(range(250)) * 16  # three fragments
-
-
-@pytest.fixture(autouse=True)
-async def flows(bed: Bed) -> AsyncIterator[None]:
-    task = asyncio.create_task(fragments.run(bed.agent.switch))
-    yield
-    task.cancel()
 
 
 async def start(site: Site, name: str, subnet: str, prefix: int, host: int, *ports: int) -> None:
@@ -70,6 +61,12 @@ async def unanswered(site: Site, client: str, targets: tuple[str, ...], port: in
     return [target for target in targets if not await echoed(site, client, target, port)]
 
 
+def skips_unsnat_by_port(site: Site) -> bool:
+    """Says whether northd has the flow that causes the limitation snat-port-fragments, as from OVN 25.03.2 on."""
+    flows = site.live.bed.node.run("ovn-sbctl", f"--db={site.live.ovn.ovn.remote('sb')}", "lflow-list")
+    return any("lr_in_unsnat" in line and "udp.dst" in line for line in flows.splitlines())
+
+
 async def test_forwarded_ports(site: Site) -> None:
     live = site.live
     routes = [{"cidr": cidr, "nextHopIP": hop} for cidr, hop in zip(("0.0.0.0/0", "::/0"), outside("external", 254), strict=True)]
@@ -93,9 +90,17 @@ async def test_forwarded_ports(site: Site) -> None:
         await resolve_next_hops(site, "far", outside(*place), 500)
     await resolve_next_hops(site, "rerouted", outside(*rules["routed"]), 500)
     await resolve_next_hops(site, "routed", outside(*rules["default"]), 500)
-    assert {name: await unanswered(site, "far", outside(*place), 500) for name, place in rules.items()} == {name: [] for name in rules}
-    assert not await unanswered(site, "rerouted", outside(*rules["routed"]), 500)
+    for name in ("rerouted", "default"):
+        assert not await unanswered(site, "far", outside(*rules[name]), 500), name
     assert not await unanswered(site, "routed", outside(*rules["default"]), 500)
+
+    also_snat = outside(*rules["routed"])
+    assert not await unanswered(site, "rerouted", also_snat, 500)
+    if skips_unsnat_by_port(site):
+        flows = [await site.flow("far", target, 500) for target in also_snat]
+        assert await are_unanswered(*flows, datagram=DATAGRAM), "the limitation snat-port-fragments is gone"
+    else:
+        assert not await unanswered(site, "far", also_snat, 500)
 
 
 @pytest.mark.on_demand

@@ -157,6 +157,8 @@ tests:
       - {series: 'pinger_pod_ping_lost_total{src_node_name="n1", target_node_name="n2"}', values: '0+9x60'}
       - {series: 'pinger_pod_ping_count_total{src_node_name="n1", target_node_name="n2"}', values: '0+36x60'}
       - {series: 'pinger_inconsistent_port_binding{nodeName="n1"}', values: '1x60'}
+      - {series: 'ovnloom_ovn_unsupported{instance="n1:10665"}', values: '1x60'}
+      - {series: 'ovnloom_ovn_unsupported{instance="n2:10665"}', values: '0x60'}
     promql_expr_test:
       - expr: count by (alertname) (ALERTS{alertstate="firing"})
         eval_time: 1h
@@ -167,6 +169,7 @@ tests:
           - {labels: '{alertname="OvnloomPluginFails"}', value: 3}
           - {labels: '{alertname="OvnloomDeletionsHeld"}', value: 1}
           - {labels: '{alertname="OvnloomDrift"}', value: 1}
+          - {labels: '{alertname="OvnloomOvnUnsupported"}', value: 1}
           - {labels: '{alertname="OvnloomPodsUnreachable"}', value: 1}
           - {labels: '{alertname="OvnloomPortsUnbound"}', value: 1}
           - {labels: '{alertname="SubnetFull"}', value: 1}

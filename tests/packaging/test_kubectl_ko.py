@@ -416,7 +416,9 @@ def test_what_disturbs_on_a_node(change: dict[str, str], fault: str) -> None:
     assert fault in found
 
 
-@pytest.mark.parametrize(("status", "reason"), [("True", "JoinSubnetGatewayUnreachable"), ("False", "FirewallDropsTraffic")])
+@pytest.mark.parametrize(
+    ("status", "reason"), [("True", "JoinSubnetGatewayUnreachable"), ("False", "FirewallDropsTraffic"), ("False", "UnsupportedOvnVersion")]
+)
 def test_what_the_agent_says_of_its_host_is_an_error(status: str, reason: str) -> None:
     found = environment_faults(SOUND, {"status": status, "reason": reason, "message": "do this"})
     assert [fault for faults in found.values() for fault in faults] == ["Error: do this"]

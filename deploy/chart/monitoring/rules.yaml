@@ -82,6 +82,13 @@ groups:
         annotations:
           summary: "kube-ovn-cni at {{ $labels.instance }} does not answer"
           description: Pods that run there go on, new ones get no network.
+      - alert: OvnloomOvnUnsupported
+        expr: ovnloom_ovn_unsupported == 1
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "the node of {{ $labels.instance }} runs an OVN that ovnloom does not support"
+          description: Pods have their network, but some features are off. The Node's condition NetworkUnavailable names them.
       - alert: OvnloomCertificateExpires
         expr: >-
           ovnloom_certificate_expires_timestamp_seconds - time() < 90 * 86400

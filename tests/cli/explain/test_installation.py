@@ -167,7 +167,7 @@ def test_without_our_pods_anywhere_no_node_counts_as_excluded() -> None:
 
 def test_what_an_agent_says_of_its_host_is_a_problem() -> None:
     agent = pod("kube-ovn-cni", status={**RUNS, "containerStatuses": [{"name": "cni-server", "state": {"running": {}}}]})
-    for state, reason in (("True", "JoinSubnetGatewayUnreachable"), ("False", "FirewallDropsTraffic")):
+    for state, reason in (("True", "JoinSubnetGatewayUnreachable"), ("False", "FirewallDropsTraffic"), ("False", "UnsupportedOvnVersion")):
         said = [
             {"type": "Ready", "status": "True"},
             {"type": "NetworkUnavailable", "status": state, "reason": reason, "message": "do this"},

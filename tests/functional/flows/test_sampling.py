@@ -48,7 +48,7 @@ class Observed:
         self.site, self.live, self.node = site, site.live, site.live.bed.node
         self.caches, rules = Caches(naming.KINDS), Rules(self.live.ovn.ovn.remote("nb"), self.live.ovn.ovn.remote("sb"), None)
         self.collector = Collector(naming.Naming(self.caches, rules), Metrics(10, CollectorRegistry()), 1000)
-        self.sampler = Sampler(rate, self.node.home)
+        self.sampler = Sampler(rate, self.node.home, self.node.home)
         self.tasks = [tasks.create_task(job) for job in (self.sampler.run(), rules.run(), self.collector.run(), self._report())]
 
     async def _report(self) -> None:
@@ -192,12 +192,8 @@ async def test_beyond_the_rate_samples_are_counted_and_packets_pass(bed: Bed) ->
 
 async def test_taps_come_back_after_ovn_controller_and_go_with_the_sampler(bed: Bed) -> None:
     async with observed(bed) as seen:
-        listed = seen.node.run("ovn-sbctl", f"--db={seen.live.ovn.ovn.remote('sb')}", "lflow-list")
-        stages = {name: int(number) + (45 if "_out_" in name else 8) for number, name in re.findall(r"table=(\d+) *\((\w+)", listed)}
-        assert taps.TABLES.items() <= stages.items()
-
         seen.node.stop("ovn-controller")
-        seen.node.spawn("ovn-controller", "env", f"OVN_RUNDIR={seen.node.home}", "ovn-controller", seen.node.endpoint)
+        seen.live.ovn.ovn.start_controller()
         await seen.apply(network_policy("few", "d", ingress=[{"ports": UDP}]))
         await seen.expect("web", seen.live.address("db"), 5, "dropped d/web -> d/db 5/udp NetworkPolicy d/few: no ingress rule allows it")
 

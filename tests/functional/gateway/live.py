@@ -71,7 +71,7 @@ class LiveCluster:
             await asyncio.to_thread(self.ovn.ovn.nbctl, "--wait=hv", "sync")
         if self._revalidates:
             await asyncio.to_thread(wait_for_revalidation, self.bed.node.appctl)
-            await asyncio.wait_for(self.bed.agent.stale_connections.deleted(), PATIENCE)
+            await asyncio.wait_for(self.bed.agent.ovn_flows.stale_connections.deleted(), PATIENCE)
 
     @contextmanager
     def busy_switch(self) -> Iterator[None]:
@@ -108,7 +108,10 @@ async def live_cluster(bed: Bed, *plugins: type[Plugin] | Plugin) -> AsyncIterat
             made = LiveCluster(bed, ovn, outside, stack)
             own = node("node1", annotations={CHASSIS: "chassis-1", POD_MTU: "1500"})
             own["status"] = {"addresses": [{"type": "InternalIP", "address": address} for address in NODE_IPS]}
+            stack.callback(asyncio.create_task(bed.agent.ovn_flows.run()).cancel)
             await made.apply({"apiVersion": "kubeovn.io/v1", "kind": "Subnet", "metadata": {"name": "join"}, "spec": JOIN}, own)
+            watch = bed.agent.ovn_flows.watch
+            await asyncio.wait_for(watch.changes.wait_for(lambda: watch.current), PATIENCE)
             yield made
     finally:
         await session.stop()

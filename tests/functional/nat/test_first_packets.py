@@ -9,8 +9,8 @@ from ipaddress import ip_address
 import pytest
 
 from ovnloom.agent.announce import advertisement
-from ovnloom.agent.fragments import CHK_LB_HAIRPIN_REPLY
 from ovnloom.sdk.names import HAIRPIN_IPS
+from ovnloom.sdk.pipeline.releases import RELEASES
 from tests.agent.conftest import a_node, bed
 from tests.agent.node import sh, wait
 from tests.functional.gateway.live import PORT
@@ -65,7 +65,7 @@ async def first_reply(site: Site, vip: str, seconds: float) -> str:
     site.senders["web"].clear()
     await exchange(await site.flow("web", vip, 53), seconds)
     for protocol in ("udp", "udp6"):
-        node.run("ovs-ofctl", "del-flows", f"unix:{node.home}/br-int.mgmt", f"table={CHK_LB_HAIRPIN_REPLY},{protocol}")
+        node.run("ovs-ofctl", "del-flows", f"unix:{node.home}/br-int.mgmt", f"table={RELEASES[-1].tables.lb_hairpin_reply},{protocol}")
     await site.live.settled()
     with site.live.busy_switch():
         for sender in site.senders["web"]:

@@ -14,7 +14,6 @@ from typing import Any
 
 import pytest
 
-from ovnloom.agent import fragments, hairpin, nat_announcements
 from ovnloom.agent.frames import RARP
 from ovnloom.core.kube.merged_kinds import as_struct
 from ovnloom.plugins.loadbalancer.plugin import LoadBalancerPlugin
@@ -197,9 +196,6 @@ async def site(bed: Bed) -> AsyncIterator[Site]:
             bed.node.vsctl(*f"add-br br-{name} -- set Bridge br-{name} {datapath} -- add-port br-{name} up{number}".split())
         bed.node.vsctl("set", "Open_vSwitch", ".", "external_ids:ovn-bridge-mappings=external:br-external,public:br-public")
         await live.apply({"apiVersion": "v1", "kind": "Node", "metadata": {"name": "node1", "labels": labels}}, *objects)
-        stack.callback(asyncio.create_task(bed.agent.stale_connections.run()).cancel)
-        for run in (nat_announcements.run, fragments.run, hairpin.run):
-            stack.callback(asyncio.create_task(run(bed.agent.switch)).cancel)
         made = Site(live, stack)
         await made.serve("far")
         yield made

@@ -40,7 +40,11 @@ class Databases:
         here = ("env", f"OVN_RUNDIR={node.home}")
         node.spawn("northd", *here, "ovn-northd", f"--ovnnb-db={self.remote('nb')}", f"--ovnsb-db={self.remote('sb')}")
         node.vsctl("set", "Open_vSwitch", ".", f"external_ids:ovn-remote={self.remote('sb')}")
-        node.spawn("ovn-controller", *here, "ovn-controller", node.endpoint)
+        self.start_controller()
+
+    def start_controller(self, program: str = "ovn-controller") -> None:
+        node = self.node
+        node.spawn("ovn-controller", "env", f"OVN_RUNDIR={node.home}", program, "--pidfile", "--overwrite-pidfile", node.endpoint)
 
     def remote(self, name: str) -> str:
         return f"unix:{self.node.home}/{name}.sock"

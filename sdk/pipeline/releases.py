@@ -1,0 +1,164 @@
+"""What ovnloom knows of each supported release of OVN. To support another one, add it here (CONTRIBUTING.md).
+
+The sources are OVN's ``northd/northd.h`` (stages), ``northd/northd.c`` (registers of stages), ``controller/lflow.h`` (tables) and
+``include/ovn/logical-fields.h`` (flags).
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from dataclasses import dataclass, field, replace
+
+from ovnloom.sdk.openflow import Bits
+
+
+@dataclass(frozen=True, slots=True)
+class Tables:
+    """The OpenFlow tables that ovn-controller chooses. *ingress* and *egress* are those of the first logical stage."""
+
+    ingress: int
+    output: int
+    local_output: int
+    egress: int
+    lb_hairpin: int
+    lb_hairpin_reply: int
+    snat_hairpin: int
+
+
+@dataclass(frozen=True, slots=True)
+class Release:
+    """OVN *series*, from the patch release *patch* on. *stages* has the numbers that northd gives them, as in ``ovn-sbctl lflow-list``.
+
+    *vip_register* is where the flow of a VIP matches the protocol (bits 16 to 23) and the port; empty: in the packet.
+    """
+
+    series: str
+    patch: int
+    tables: Tables
+    stages: Mapping[str, int] = field(hash=False)
+    vip_register: str = ""
+
+
+_25_03_0 = Release(
+    "25.03",
+    patch=0,
+    tables=Tables(ingress=8, output=40, local_output=43, egress=45, lb_hairpin=68, lb_hairpin_reply=69, snat_hairpin=70),
+    stages={
+        "ls_in_check_port_sec": 0,
+        "ls_in_apply_port_sec": 1,
+        "ls_in_pre_acl": 4,
+        "ls_in_pre_lb": 5,
+        "ls_in_acl_eval": 8,
+        "ls_in_acl_action": 10,
+        "ls_in_qos": 11,
+        "ls_in_lb_aff_check": 12,
+        "ls_in_lb": 13,
+        "ls_in_nat_hairpin": 16,
+        "ls_in_acl_after_lb_eval": 18,
+        "ls_in_acl_after_lb_action": 20,
+        "ls_in_stateful": 21,
+        "ls_in_l2_unknown": 29,
+        "ls_out_pre_acl": 2,
+        "ls_out_pre_lb": 3,
+        "ls_out_acl_eval": 6,
+        "ls_out_acl_action": 8,
+        "ls_out_qos": 9,
+        "ls_out_apply_port_sec": 12,
+        "lr_in_admission": 0,
+        "lr_in_learn_neighbor": 2,
+        "lr_in_ip_input": 3,
+        "lr_in_lb_aff_check": 8,
+        "lr_in_dnat": 9,
+        "lr_in_ip_routing": 15,
+        "lr_in_ip_routing_ecmp": 16,
+        "lr_in_policy": 17,
+        "lr_in_policy_ecmp": 18,
+        "lr_in_gw_redirect": 24,
+        "lr_in_arp_request": 25,
+        "lr_out_undnat": 1,
+    },
+)
+_25_03_1 = replace(_25_03_0, patch=1, stages={**_25_03_0.stages, "lr_in_arp_request": 26})
+_26_03_0 = Release(
+    "26.03",
+    patch=0,
+    tables=Tables(ingress=8, output=42, local_output=46, egress=48, lb_hairpin=68, lb_hairpin_reply=69, snat_hairpin=70),
+    stages={
+        "ls_in_check_port_sec": 0,
+        "ls_in_apply_port_sec": 1,
+        "ls_in_pre_acl": 5,
+        "ls_in_pre_lb": 6,
+        "ls_in_acl_eval": 9,
+        "ls_in_acl_action": 11,
+        "ls_in_qos": 12,
+        "ls_in_lb_aff_check": 14,
+        "ls_in_lb": 15,
+        "ls_in_nat_hairpin": 18,
+        "ls_in_acl_after_lb_eval": 20,
+        "ls_in_acl_after_lb_action": 22,
+        "ls_in_stateful": 24,
+        "ls_in_l2_unknown": 33,
+        "ls_out_pre_acl": 2,
+        "ls_out_pre_lb": 3,
+        "ls_out_acl_eval": 6,
+        "ls_out_acl_action": 8,
+        "ls_out_qos": 10,
+        "ls_out_apply_port_sec": 15,
+        "lr_in_admission": 0,
+        "lr_in_learn_neighbor": 2,
+        "lr_in_ip_input": 3,
+        "lr_in_lb_aff_check": 9,
+        "lr_in_dnat": 10,
+        "lr_in_ip_routing": 16,
+        "lr_in_ip_routing_ecmp": 17,
+        "lr_in_policy": 18,
+        "lr_in_policy_ecmp": 19,
+        "lr_in_gw_redirect": 25,
+        "lr_in_arp_request": 27,
+        "lr_out_undnat": 1,
+    },
+    vip_register="reg1",
+)
+RELEASES = (_25_03_0, _25_03_1, _26_03_0)  # oldest first
+
+# The rest is the same in all of them.
+
+# Registers
+DATAPATH = "metadata"
+STAGE_BITS = "reg0"  # of a switch; see below
+FLAGS = "reg10"
+PORT_ZONE = "reg13"  # in the lower half, the conntrack zone of the port. Ports of and to routers have none
+INPORT = "reg14"
+OUTPORT = "reg15"
+OBSERVATION_POINT = "reg3"  # from the evaluation of an ACL on; OVN uses it only for samples of its own
+SCRATCH = "reg9"  # in use, so save it on the stack
+ACL_VERDICT = "reg8"  # of a switch
+ECMP = "reg8"  # of a router: the group, and in the upper half its member
+INPORT_MAC = "xxreg0"  # of a router, from its first stage on
+INPORT_MAC_SHIFT = 64
+NEXT_HOP = {4: ("reg0",), 6: ("reg0", "reg1", "reg2", "reg3")}  # of a router, by IP version
+OWN_ADDRESS = {4: ("reg5",), 6: ("reg4", "reg5", "reg6", "reg7")}  # that of its outport
+
+NO_PORT_ZONE = Bits(0, 0xFFFF)
+FIRST_ECMP_MEMBER = Bits(1 << 16, 0xFFFF << 16)
+MULTICAST_GROUP = 1 << 15  # in OUTPORT
+
+# In STAGE_BITS
+COMMIT = 1 << 1
+HAIRPIN = 1 << 6
+DROP_IF_DENIED = 1 << 9
+BLOCK_IF_DENIED = 1 << 10  # also marks the connection
+HAIRPIN_REPLY = 1 << 12
+
+# In FLAGS. OVN clears them on the way to the next switch or router.
+LOOPBACK = 1 << 0  # a router has routed the packet, or a switch sends it back to its port
+HAIRPIN_FOUND = 1 << 7  # the answer of the tables lb_hairpin and lb_hairpin_reply
+FREE_FLAGS = (1 << 25, 1 << 26, 1 << 27)
+
+BALANCED = 1 << 1  # in ct_mark: a load balancer has translated the connection
+ACL_PRIORITIES = range(1000, 33768)  # of the flows of ACLs
+ADVERTISE_NEIGHBOR = 3  # the opcode of the action nd_na
+
+# Tables that OVN does not use. deploy/image/scripts/flows.py has 250.
+FRAGMENTS_TABLE = 240
+SAMPLING_TABLES = (241, 242, 243, 244)
