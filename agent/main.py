@@ -14,12 +14,15 @@ from typing import Any
 
 import structlog
 
-from ovnloom.agent import conflist, ovs, server
-from ovnloom.agent.attach import Attaching
-from ovnloom.agent.attachment import PublishedAttachment
-from ovnloom.agent.cni import CniHandler
-from ovnloom.agent.cni_findings import CniFindings
-from ovnloom.agent.condition import (
+from ovnloom.agent.base.metrics import CniMetrics
+from ovnloom.agent.desired.node_state import NodeState
+from ovnloom.agent.desired.packages import load_usable
+from ovnloom.agent.desired.plugin_kinds import PluginKinds
+from ovnloom.agent.desired.pod_state import PodStates
+from ovnloom.agent.firewall.firewall_probe import Tunnel
+from ovnloom.agent.flows.ovn_flows import OvnFlows
+from ovnloom.agent.flows.ra_guard import RaGuard, mark_older_ports
+from ovnloom.agent.node.condition import (
     FIREWALL_DROPS,
     NODES_WITH_CONDITIONS,
     UNSUPPORTED_OVN,
@@ -27,27 +30,25 @@ from ovnloom.agent.condition import (
     NodeWithConditions,
     without_conditions,
 )
-from ovnloom.agent.firewall_probe import Tunnel
-from ovnloom.agent.gateways import Gateways
-from ovnloom.agent.host import Host
-from ovnloom.agent.host_check import HostCheck, tunnel_of
-from ovnloom.agent.ip_object import IpObjects
-from ovnloom.agent.metrics import CniMetrics
-from ovnloom.agent.node_annotations import NodeAnnotations
-from ovnloom.agent.node_state import NodeState
-from ovnloom.agent.ovn_flows import OvnFlows
-from ovnloom.agent.ovs import Switch
-from ovnloom.agent.packages import load_usable
-from ovnloom.agent.plugin_kinds import PluginKinds
+from ovnloom.agent.node.host import Host
+from ovnloom.agent.node.host_check import HostCheck, tunnel_of
+from ovnloom.agent.node.node_annotations import NodeAnnotations
 from ovnloom.agent.pod_network.configs import PodConfigs
 from ovnloom.agent.pod_network.desired import desired_in
 from ovnloom.agent.pod_network.pods import PodNetworks
-from ovnloom.agent.pod_ports import PodPorts
-from ovnloom.agent.pod_state import PodStates
-from ovnloom.agent.port_backup import PortBackup
-from ovnloom.agent.ra_guard import RaGuard, mark_older_ports
-from ovnloom.agent.request import CONFIGURATION, FAILED, TRY_AGAIN, CniError, Request
-from ovnloom.agent.traffic import marked
+from ovnloom.agent.pods.attachment import PublishedAttachment
+from ovnloom.agent.pods.ip_object import IpObjects
+from ovnloom.agent.pods.pod_ports import PodPorts
+from ovnloom.agent.pods.request import CONFIGURATION, FAILED, TRY_AGAIN, CniError, Request
+from ovnloom.agent.runtime import conflist, server
+from ovnloom.agent.runtime.attach import Attaching
+from ovnloom.agent.runtime.cni import CniHandler
+from ovnloom.agent.runtime.cni_findings import CniFindings
+from ovnloom.agent.runtime.gateways import Gateways
+from ovnloom.agent.runtime.port_backup import PortBackup
+from ovnloom.agent.switch import ovs
+from ovnloom.agent.switch.ovs import Switch
+from ovnloom.agent.switch.traffic import marked
 from ovnloom.agent.uplink.uplinks import Uplinks
 from ovnloom.core.base.errors import Invalid
 from ovnloom.core.base.wait import Signal

@@ -8,12 +8,12 @@ from functools import partial
 from pathlib import Path
 from typing import TypeVar
 
-from ovnloom.agent.announce import announce
-from ovnloom.agent.nft import TABLE
+from ovnloom.agent.firewall.nft import TABLE
 from ovnloom.agent.pod_network import conntrack, rates
 from ovnloom.agent.pod_network.nft_script import Table, difference, ruleset
 from ovnloom.agent.pod_network.undo_log import UndoLog
-from ovnloom.agent.veth import PodInterface
+from ovnloom.agent.pods.announce import announce
+from ovnloom.agent.pods.veth import PodInterface
 from ovnloom.core.desired.host import Address, Sysctl
 from ovnloom.core.desired.pod_network import PodNetworkState, PodRoute, PodRoutingRule, RateLimit, Translation
 from ovnloom.sdk.internal.kernel import netns

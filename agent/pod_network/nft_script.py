@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Collection, Iterable, Iterator, Mapping
 from dataclasses import dataclass, field
 
-from ovnloom.agent.nft import TABLE
+from ovnloom.agent.firewall.nft import TABLE
 from ovnloom.core.desired.pod_network import NftChain, NftElement, NftMap
 
 _IN_TABLE = f"inet {TABLE}"

@@ -13,13 +13,13 @@ from pathlib import Path
 
 import structlog
 
-from ovnloom.agent import ovs
-from ovnloom.agent.attachment import MADE_WITH
 from ovnloom.agent.pod_network import connections
 from ovnloom.agent.pod_network.configs import PodConfigs
 from ovnloom.agent.pod_network.desired import DesiredState
 from ovnloom.agent.pod_network.reconciler import Reconciler
-from ovnloom.agent.pod_ports import PodPorts
+from ovnloom.agent.pods.attachment import MADE_WITH
+from ovnloom.agent.pods.pod_ports import PodPorts
+from ovnloom.agent.switch import ovs
 from ovnloom.core.kube.cache import Cache
 from ovnloom.core.kube.kinds import PODS, Pod
 from ovnloom.core.kube.names import CONFIGURED_BY

@@ -7,7 +7,7 @@ import struct
 from collections.abc import Awaitable, Callable, Iterable, Mapping
 from contextlib import suppress
 
-from ovnloom.agent.uplink import patience
+from ovnloom.agent.base import patience
 from ovnloom.agent.uplink.configuration import NDA_DST, NDA_LLADDR, Address
 from ovnloom.sdk.internal.kernel.rtnetlink import (
     CREATE,

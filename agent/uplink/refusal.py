@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 
-from ovnloom.agent.ovs import Switch
+from ovnloom.agent.switch.ovs import Switch
 from ovnloom.agent.uplink import vlan
 from ovnloom.agent.uplink.note import TakeoverNote
 from ovnloom.core.desired.host import BRIDGE

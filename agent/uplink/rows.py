@@ -6,7 +6,7 @@ import hashlib
 from collections.abc import Iterable, Mapping
 from typing import Any
 
-from ovnloom.agent import ovs
+from ovnloom.agent.switch import ovs
 from ovnloom.agent.uplink.database import BRIDGE_MAPPINGS, MAC_MAPPINGS, with_entry
 from ovnloom.core.desired.host_uplink import Uplink
 

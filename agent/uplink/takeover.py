@@ -28,10 +28,11 @@ from functools import partial
 
 import structlog
 
-from ovnloom.agent import ovs
-from ovnloom.agent.ovs import Switch, SwitchError
-from ovnloom.agent.undo import Undo
-from ovnloom.agent.uplink import bypass, configuration, device, give_back, host_services, patience, reachable, rows, rules, vlan, vswitchd
+from ovnloom.agent.base import patience
+from ovnloom.agent.base.undo import Undo
+from ovnloom.agent.switch import ovs, vswitchd
+from ovnloom.agent.switch.ovs import Switch, SwitchError
+from ovnloom.agent.uplink import bypass, configuration, device, give_back, host_services, reachable, rows, rules, vlan
 from ovnloom.agent.uplink.note import TakeoverNote, TakeoverNotes
 from ovnloom.agent.uplink.refusal import Refused
 from ovnloom.agent.uplink.watch import Watch

@@ -15,9 +15,9 @@ from typing import NamedTuple
 
 import structlog
 
-from ovnloom.agent import ovs
-from ovnloom.agent.ovs import Switch, SwitchError
-from ovnloom.agent.uplink import configuration, database, device, give_back, lease, networkd, refusal, rows, vlan, vswitchd
+from ovnloom.agent.switch import ovs, vswitchd
+from ovnloom.agent.switch.ovs import Switch, SwitchError
+from ovnloom.agent.uplink import configuration, database, device, give_back, lease, networkd, refusal, rows, vlan
 from ovnloom.agent.uplink.carrier import Carriers
 from ovnloom.agent.uplink.note import TakeoverNote, TakeoverNotes
 from ovnloom.agent.uplink.refusal import Refused

@@ -14,7 +14,7 @@ from ovnloom.sdk.internal.ovn.southbound import Chassis
 # the kubelet's words for a runtime that has no CNI configuration or whose plugin says that it cannot serve
 _NO_NETWORK = ("networkpluginnotready", "cni plugin not initialized", "cni config uninitialized", "no networks found")
 DAEMONS = {AGENT: "kube-ovn-cni", SWITCH: "ovs-ovn"}  # label `app` -> DaemonSet
-FIREWALL_DROPS, UNSUPPORTED_OVN = "FirewallDropsTraffic", "UnsupportedOvnVersion"  # reasons of NetworkUnavailable (agent/condition.py)
+FIREWALL_DROPS, UNSUPPORTED_OVN = "FirewallDropsTraffic", "UnsupportedOvnVersion"  # reasons of NetworkUnavailable (agent/node/condition.py)
 MAX_FLOW_DELAY = 5.0  # seconds that an ovn-controller may take to install a generation
 
 

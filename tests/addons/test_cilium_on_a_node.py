@@ -13,7 +13,7 @@ from typing import Any
 import pytest
 import yaml
 
-from ovnloom.agent import conflist
+from ovnloom.agent.runtime import conflist
 from ovnloom.sandbox import addons, roots
 from ovnloom.sandbox.paths import default_cache
 from ovnloom.sandbox.ready import until

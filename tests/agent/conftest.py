@@ -11,10 +11,10 @@ from typing import Any, NamedTuple
 import aiohttp
 import pytest
 
-from ovnloom.agent.condition import Conditions, NodeWithConditions
 from ovnloom.agent.main import Agent, Options
-from ovnloom.agent.server import cni_application, serve_cni
-from ovnloom.agent.veth import host_end
+from ovnloom.agent.node.condition import Conditions, NodeWithConditions
+from ovnloom.agent.pods.veth import host_end
+from ovnloom.agent.runtime.server import cni_application, serve_cni
 from ovnloom.core.base.wait import Signal
 from ovnloom.core.config import Config
 from ovnloom.core.kube.access import Access

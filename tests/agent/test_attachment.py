@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from ovnloom.agent.attachment import PublishedAttachment, attachment_of
+from ovnloom.agent.pods.attachment import PublishedAttachment, attachment_of
 from ovnloom.core.kube.kinds import Ip, Pod
 from ovnloom.core.kube.names import IP_ADDRESS, NETWORKS, OWNER_UID
 from ovnloom.core.kube.resource import Metadata, OwnerReference

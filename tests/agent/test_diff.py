@@ -7,10 +7,10 @@ from typing import Any
 
 import pytest
 
-from ovnloom.agent.diff import network_mtu, switch_writes, tunnel_writes
-from ovnloom.agent.nft import render
-from ovnloom.agent.ovs import Bridge, Interface, Port, Switch
-from ovnloom.agent.traffic import traffic_writes
+from ovnloom.agent.firewall.nft import render
+from ovnloom.agent.switch.diff import network_mtu, switch_writes, tunnel_writes
+from ovnloom.agent.switch.ovs import Bridge, Interface, Port, Switch
+from ovnloom.agent.switch.traffic import traffic_writes
 from ovnloom.core.desired.host import Address, HostState, Link, NftRule, NftSet, OvsExternalId, OvsPort, PortExternalId, Sysctl, Unchanged
 from ovnloom.sdk.internal.host_values import checked, merge
 

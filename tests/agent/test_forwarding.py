@@ -10,7 +10,7 @@ from pathlib import Path
 
 import pytest
 
-from ovnloom.agent import forwarding
+from ovnloom.agent.firewall import forwarding
 from ovnloom.sdk.internal.kernel import netns, nftables
 from tests.agent.node import need_node, root_folder, sh, wait
 

@@ -7,10 +7,10 @@ import subprocess
 
 import pytest
 
-from ovnloom.agent import firewall_probe, forwarding
-from ovnloom.agent.condition import NodeWithConditions
-from ovnloom.agent.firewall_probe import Tunnel
-from ovnloom.agent.host_check import HostCheck, tunnel_of
+from ovnloom.agent.firewall import firewall_probe, forwarding
+from ovnloom.agent.firewall.firewall_probe import Tunnel
+from ovnloom.agent.node.condition import NodeWithConditions
+from ovnloom.agent.node.host_check import HostCheck, tunnel_of
 from ovnloom.core.kube.resource import Metadata
 from ovnloom.sdk.internal.kernel import netns, nftables
 from ovnloom.sdk.names import TUNNEL_ADDRESSES, TUNNEL_OVERHEAD
@@ -26,7 +26,7 @@ CLOSED = "add table inet own; add chain inet own in { type filter hook input pri
 
 @pytest.fixture(autouse=True)
 def impatient(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("ovnloom.agent.host_check.SETTLE", 0.0)
+    monkeypatch.setattr("ovnloom.agent.node.host_check.SETTLE", 0.0)
     monkeypatch.setattr(firewall_probe, "LOST_AFTER", 0.5)
 
 

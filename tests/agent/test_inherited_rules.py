@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from ovnloom.agent import inherited_rules
+from ovnloom.agent.firewall import inherited_rules
 from ovnloom.sdk.internal.kernel import netns, programs
 from tests.agent.node import need_node, root_folder
 

@@ -10,7 +10,7 @@ from uuid import uuid4
 import pytest
 from pyroute2 import IPRoute
 
-from ovnloom.agent import kernel
+from ovnloom.agent.node import kernel
 from ovnloom.core.desired.host import Address, HostState, Link, Route, Sysctl
 from ovnloom.sdk.internal.kernel import netns
 from ovnloom.sdk.internal.kernel.values import Links

@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 from prometheus_client import REGISTRY
 
-from ovnloom.agent.metrics import CniMetrics
+from ovnloom.agent.base.metrics import CniMetrics
 
 
 @pytest.mark.parametrize("status_code", ["400", "500", "503"])

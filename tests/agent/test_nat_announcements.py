@@ -8,8 +8,8 @@ from typing import Any
 
 import pytest
 
-from ovnloom.agent import nat_announcements
-from ovnloom.agent.announce import location
+from ovnloom.agent.flows import nat_announcements
+from ovnloom.agent.pods.announce import location
 from ovnloom.sdk import openflow
 from ovnloom.sdk.flow_monitor import ADDED, Update
 from ovnloom.sdk.pipeline import Pipeline, releases

@@ -7,9 +7,9 @@ from collections.abc import Iterator
 
 import pytest
 
-from ovnloom.agent import neighbours
-from ovnloom.agent.neighbours import Vlan, question
-from ovnloom.agent.request import CniError
+from ovnloom.agent.pods import neighbours
+from ovnloom.agent.pods.neighbours import Vlan, question
+from ovnloom.agent.pods.request import CniError
 from tests.agent.node import need_node, own_network
 from tests.agent.wire import ROUTER, ROUTER6, Wire, wire
 

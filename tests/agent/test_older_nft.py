@@ -1,4 +1,4 @@
-"""Our tables do not crash the nft 1.0.6 of a node, of firewalld or of kube-proxy's image (see ``agent/nft.py``).
+"""Our tables do not crash the nft 1.0.6 of a node, of firewalld or of kube-proxy's image (see ``agent/firewall/nft.py``).
 
 The image's nft loads them. The host's own then has to work, which on Debian 12 is 1.0.6. On any host the kernel is asked for what that
 version crashes on: a set whose key or data is described by a constant instead of an expression.

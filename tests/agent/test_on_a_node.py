@@ -9,8 +9,8 @@ from pathlib import Path
 
 import pytest
 
-from ovnloom.agent import attach
-from ovnloom.agent.ra_guard import mark_older_ports
+from ovnloom.agent.flows.ra_guard import mark_older_ports
+from ovnloom.agent.runtime import attach
 from ovnloom.core.config import ClusterConfig
 from ovnloom.core.desired.host import HostState, Route
 from ovnloom.core.hooks import AgentHooks, hookimpl

@@ -10,7 +10,7 @@ from uuid import uuid4
 
 import pytest
 
-from ovnloom.agent import nft
+from ovnloom.agent.firewall import nft
 from ovnloom.core.desired.host import NftRule, NftSet
 from ovnloom.sdk.internal.kernel import netns, nftables
 from tests.agent.node import in_namespace, need_node, pod_namespace, sh

@@ -12,8 +12,8 @@ import msgspec
 import pytest
 from aiohttp import web
 
-from ovnloom.agent.attachment import PublishedAttachment
 from ovnloom.agent.main import START_TIMEOUT, Agent, Options
+from ovnloom.agent.pods.attachment import PublishedAttachment
 from ovnloom.core.config import ClusterConfig
 from ovnloom.core.hooks import AgentHooks
 from ovnloom.core.kube.access import Access

@@ -13,10 +13,10 @@ from uuid import uuid4
 
 import pytest
 
-from ovnloom.agent import veth
 from ovnloom.agent.pod_network import nft_script
 from ovnloom.agent.pod_network.nft_script import Table
-from ovnloom.agent.veth import PodInterface
+from ovnloom.agent.pods import veth
+from ovnloom.agent.pods.veth import PodInterface
 from ovnloom.sdk.internal.kernel import netns
 from ovnloom.sdk.internal.pod_values import checked
 from ovnloom.sdk.node import (

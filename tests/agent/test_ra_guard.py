@@ -8,7 +8,7 @@ from types import SimpleNamespace
 
 import pytest
 
-from ovnloom.agent import ra_guard
+from ovnloom.agent.flows import ra_guard
 from ovnloom.core.base.wait import Signal
 from ovnloom.core.desired.host import BRIDGE
 

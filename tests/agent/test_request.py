@@ -7,7 +7,7 @@ from typing import Any
 
 import pytest
 
-from ovnloom.agent.request import CONFIGURATION, ENVIRONMENT, INCOMPATIBLE, UNDECODABLE, VERSIONS, CniError, parse
+from ovnloom.agent.pods.request import CONFIGURATION, ENVIRONMENT, INCOMPATIBLE, UNDECODABLE, VERSIONS, CniError, parse
 
 ENV = {
     "CNI_CONTAINERID": "0123abcdef",

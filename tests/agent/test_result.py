@@ -7,10 +7,10 @@ from pathlib import Path
 
 import pytest
 
-from ovnloom.agent import conflist
-from ovnloom.agent.request import VERSIONS
-from ovnloom.agent.result import added
-from ovnloom.agent.veth import PodInterface, host_end
+from ovnloom.agent.pods.request import VERSIONS
+from ovnloom.agent.pods.veth import PodInterface, host_end
+from ovnloom.agent.runtime import conflist
+from ovnloom.agent.runtime.result import added
 
 INTERFACE = PodInterface("abc_h", "eth0", "0a:00:00:00:00:01", ("10.16.0.2/16", "fd00::2/112"), ("10.16.0.1", "fd00::1"), 1400)
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from ovnloom.agent import kernel
+from ovnloom.agent.node import kernel
 from ovnloom.core.desired.host import HostState, Route, Rule
 from ovnloom.sdk.internal.kernel import netns
 from tests.agent.node import need_node, sh

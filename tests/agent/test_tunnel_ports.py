@@ -11,7 +11,7 @@ from typing import NamedTuple
 
 import pytest
 
-from ovnloom.agent import nft
+from ovnloom.agent.firewall import nft
 from ovnloom.core.desired.host import NftRule, NftSet
 from ovnloom.sdk.internal.kernel import netns, nftables
 from tests.agent.node import need_node, pod_namespace, sh

@@ -5,7 +5,7 @@ from collections.abc import Awaitable, Callable
 
 import pytest
 
-from ovnloom.agent.undo import Undo
+from ovnloom.agent.base.undo import Undo
 
 
 class Steps:

@@ -12,8 +12,9 @@ from pathlib import Path
 
 import pytest
 
-from ovnloom.agent.ovs import SwitchError
-from ovnloom.agent.uplink import bypass, carrier, dbus, networkd, takeover, uplinks, vlan, vswitchd
+from ovnloom.agent.switch import vswitchd
+from ovnloom.agent.switch.ovs import SwitchError
+from ovnloom.agent.uplink import bypass, carrier, dbus, networkd, takeover, uplinks, vlan
 from ovnloom.agent.uplink.note import TakeoverNotes
 from ovnloom.core.desired.host_uplink import Uplink, UplinkReport
 from ovnloom.sdk.internal.kernel.rtnetlink import Device

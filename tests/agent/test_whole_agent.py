@@ -14,8 +14,8 @@ from socket import create_server
 import aiohttp
 import pytest
 
-from ovnloom.agent import conflist
 from ovnloom.agent.main import Agent, Options, run
+from ovnloom.agent.runtime import conflist
 from ovnloom.core.config import Config
 from ovnloom.core.kube.client import Client
 from ovnloom.core.kube.names import OWNER_UID
@@ -197,7 +197,7 @@ async def test_a_node_has_its_network_without_a_package_that_is_late(
 async def test_a_node_without_a_network_says_so_and_takes_it_back(
     a_node: Node, api: ApiServer, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr("ovnloom.agent.condition.GRACE_PERIOD", 0.5)
+    monkeypatch.setattr("ovnloom.agent.node.condition.GRACE_PERIOD", 0.5)
     await asyncio.to_thread(api.request, "PATCH", "/api/v1/nodes/node1", notes(NODE_NOTES), content_type=MERGE)
     await asyncio.to_thread(api.request, "PATCH", "/api/v1/nodes/node1/status", unavailable("True"), content_type=MERGE)
     async with daemon(a_node, api, tmp_path) as agent:
@@ -219,7 +219,7 @@ async def test_a_node_without_a_network_says_so_and_takes_it_back(
 async def test_a_node_that_cannot_start_pods_gets_no_configuration_and_says_why(
     a_node: Node, api: ApiServer, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr("ovnloom.agent.condition.GRACE_PERIOD", 0.2)
+    monkeypatch.setattr("ovnloom.agent.node.condition.GRACE_PERIOD", 0.2)
     findings, configuration = tmp_path / "findings.json", tmp_path / conflist.FILE
 
     def install_cni_finds(*errors: str) -> None:

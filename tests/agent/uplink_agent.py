@@ -17,7 +17,7 @@ from contextlib import asynccontextmanager, suppress
 from dataclasses import replace
 from pathlib import Path
 
-from ovnloom.agent.ovs import Switch
+from ovnloom.agent.switch.ovs import Switch
 from ovnloom.agent.uplink import dbus
 from ovnloom.agent.uplink.uplinks import Uplinks
 from ovnloom.core.desired.host_uplink import Uplink

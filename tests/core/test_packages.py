@@ -14,7 +14,7 @@ from pathlib import Path
 
 import pytest
 
-from ovnloom.agent.packages import load_usable
+from ovnloom.agent.desired.packages import load_usable
 from ovnloom.core.base.errors import ConfigError
 from ovnloom.core.config import Config
 from ovnloom.core.plugin_host import packages

@@ -8,7 +8,7 @@ from collections import Counter
 from collections.abc import Callable, Mapping
 from pathlib import Path
 
-from ovnloom.agent.veth import host_end
+from ovnloom.agent.pods.veth import host_end
 from ovnloom.core.kube.names import node_port, pod_port, router_port, switch_port
 
 VECTORS = Path(__file__).parents[1] / "vectors/names.jsonl.gz"

@@ -7,8 +7,8 @@ import time
 
 import pytest
 
-from ovnloom.agent.ovs import Switch
-from ovnloom.agent.ra_guard import GUARD, ROUTER, RaGuard
+from ovnloom.agent.flows.ra_guard import GUARD, ROUTER, RaGuard
+from ovnloom.agent.switch.ovs import Switch
 from ovnloom.core.base import net
 from tests.agent.test_on_a_node import eventually
 from tests.functional.acl.chassis import Chassis

@@ -9,8 +9,9 @@ from pathlib import Path
 
 import pytest
 
-from ovnloom.agent import firewall_probe, forwarding, host_check
-from ovnloom.agent.firewall_probe import Tunnel
+from ovnloom.agent.firewall import firewall_probe, forwarding
+from ovnloom.agent.firewall.firewall_probe import Tunnel
+from ovnloom.agent.node import host_check
 from tests.agent.node import own_network, sh, wait
 
 pytestmark = pytest.mark.kernel

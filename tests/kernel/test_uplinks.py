@@ -14,7 +14,8 @@ from pathlib import Path
 
 import pytest
 
-from ovnloom.agent.uplink import dbus, networkd, uplinks, vlan, vswitchd
+from ovnloom.agent.switch import vswitchd
+from ovnloom.agent.uplink import dbus, networkd, uplinks, vlan
 from ovnloom.core.desired.host_uplink import Uplink
 from tests.agent.node import Node, node, sh, wait
 from tests.agent.uplink_agent import OFFICE, until

@@ -159,7 +159,7 @@ def clean_switch() -> bool:
 
 
 def leave_firewalls() -> None:
-    """Takes our rules out of chains of others (agent/forwarding.py)."""
+    """Takes our rules out of chains of others (agent/firewall/forwarding.py)."""
     listed = subprocess.run(["nft", "-j", "list", "ruleset"], capture_output=True, text=True, check=False).stdout
     for rule in (entry.get("rule", {}) for entry in json.loads(listed or "{}").get("nftables", ())):
         if rule.get("comment") == "ovnloom":

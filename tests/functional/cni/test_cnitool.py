@@ -10,7 +10,7 @@ from pathlib import Path
 
 import pytest
 
-from ovnloom.agent.request import VERSIONS
+from ovnloom.agent.pods.request import VERSIONS
 from tests.agent.conftest import Bed, running
 from tests.agent.node import Node, sh
 from tests.functional.cni.conftest import PATIENCE, Runtime

@@ -10,7 +10,7 @@ from functools import partial
 
 import pytest
 
-from ovnloom.agent import nft
+from ovnloom.agent.firewall import nft
 from ovnloom.sdk.internal.kernel import netns, nftables
 from tests.agent.conftest import Bed, a_node, bed
 from tests.functional.gateway.live import OUTSIDE, live_cluster

@@ -20,8 +20,8 @@ from urllib.parse import urlsplit
 
 import aiohttp
 
-from ovnloom.agent import conflist
-from ovnloom.agent.veth import host_end
+from ovnloom.agent.pods.veth import host_end
+from ovnloom.agent.runtime import conflist
 from ovnloom.sdk.internal.kernel import netns
 from ovnloom.sdk.names import ANNOTATION, MACHINE_PODS
 from tests.agent.node import Node, need_node, pod_namespace, sh

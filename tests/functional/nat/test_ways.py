@@ -14,7 +14,7 @@ from typing import Any
 
 import pytest
 
-from ovnloom.agent.frames import RARP
+from ovnloom.agent.pods.frames import RARP
 from ovnloom.core.kube.merged_kinds import as_struct
 from ovnloom.plugins.loadbalancer.plugin import LoadBalancerPlugin
 from ovnloom.plugins.nat.plugin import NatPlugin

@@ -9,8 +9,8 @@ from contextlib import AsyncExitStack
 
 import pytest
 
-from ovnloom.agent import fragments, hairpin, nat_announcements
-from ovnloom.agent.metrics import OVN_UNSUPPORTED
+from ovnloom.agent.base.metrics import OVN_UNSUPPORTED
+from ovnloom.agent.flows import fragments, hairpin, nat_announcements
 from ovnloom.sdk.pipeline import Pipeline, Unsupported, releases
 from ovnloom.sdk.testing import pod
 from tests.agent.conftest import Bed, a_node, bed

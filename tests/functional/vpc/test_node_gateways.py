@@ -10,8 +10,8 @@ from functools import partial
 
 import pytest
 
-from ovnloom.agent.host import Host
-from ovnloom.agent.ovs import Switch
+from ovnloom.agent.node.host import Host
+from ovnloom.agent.switch.ovs import Switch
 from ovnloom.plugins.nat.agent import NatAgent
 from ovnloom.sdk.internal.kernel import netns
 from ovnloom.sdk.testing import FakeCluster, pod

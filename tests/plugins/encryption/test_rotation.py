@@ -7,7 +7,7 @@ from pathlib import Path
 import msgspec
 import pytest
 
-from ovnloom.agent.diff import network_mtu
+from ovnloom.agent.switch.diff import network_mtu
 from ovnloom.plugins.encryption.agent import OVERHEAD
 from ovnloom.plugins.encryption.keys import LONGEST_OVERLAP, OVERLAP, Keyring
 from ovnloom.plugins.encryption.model import (

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from ovnloom.agent import nft
+from ovnloom.agent.firewall import nft
 from ovnloom.plugins.gateway import reachable
 from ovnloom.plugins.gateway.agent import GatewayAgent
 from ovnloom.plugins.node.agent import NodeAgent

@@ -60,7 +60,7 @@ def test_a_pod_sends_with_its_own_addresses(world: FakeCluster) -> None:
 
 
 def test_a_router_needs_the_right_to_it(world: FakeCluster) -> None:
-    """Agents drop advertisements of others: see ``agent/ra_guard.py``."""
+    """Agents drop advertisements of others: see ``agent/flows/ra_guard.py``."""
 
     def may_route() -> list[str | None]:
         return [world.get(IPS, f"{name}.shop").metadata.annotations.get(MAY_ROUTE) for name in ("web", "gateway", "bridge")]

@@ -1,0 +1,1 @@
+"""Loads the plugins of a node, and asks them for its desired state."""

@@ -1,0 +1,1 @@
+"""The node's nftables table, and the firewalls of other programs."""

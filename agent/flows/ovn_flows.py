@@ -1,0 +1,70 @@
+"""Runs those parts of the agent that add to OVN's flows or read them, for the layout that the bridge has now."""
+
+from __future__ import annotations
+
+import asyncio
+from itertools import count
+from pathlib import Path
+
+from ovnloom.agent.base.metrics import OVN_UNSUPPORTED
+from ovnloom.agent.flows import fragments, hairpin, nat_announcements
+from ovnloom.agent.flows.stale_connections import StaleConnections
+from ovnloom.agent.switch.flow_keeper import FlowKeeper
+from ovnloom.agent.switch.ovs import Switch
+from ovnloom.agent.switch.vswitchd import database_socket
+from ovnloom.sdk import openflow
+from ovnloom.sdk.openflow import Flow
+from ovnloom.sdk.pipeline import Pipeline, PipelineWatch, Unsupported
+
+_COOKIES = (fragments.COOKIE, hairpin.COOKIE, nat_announcements.COOKIE)
+_TURNED_OFF = (
+    "help for UDP fragments and first hairpin replies, announcements of IPv6 NAT addresses and of gateway failovers, "
+    "moving UDP flows to a new backend or NAT target, and the plugin flows"
+)
+
+
+class OvnFlows:
+    """With an OVN that is not supported, it removes the agent's flows, and ``warning`` says what is off."""
+
+    def __init__(self, switch: Switch, ovn_folder: Path) -> None:
+        self._switch = switch
+        self.watch = PipelineWatch(database_socket(switch).parent, ovn_folder)
+        self.stale_connections = StaleConnections(switch)
+
+    @property
+    def warning(self) -> str:
+        """Empty unless OVN is known to be unsupported."""
+        layout = self.watch.current
+        if not isinstance(layout, Unsupported):
+            return ""
+        return f"{layout.reason}. Pods have their network, but these are off: {_TURNED_OFF}. Use an image with a supported OVN"
+
+    async def run(self) -> None:
+        """Runs until cancelled."""
+        async with asyncio.TaskGroup() as tasks:
+            tasks.create_task(self.watch.run())
+            tasks.create_task(self.watch.keep(self._serve))
+
+    async def _serve(self, layout: Pipeline | Unsupported) -> None:
+        OVN_UNSUPPORTED.set(isinstance(layout, Unsupported))
+        writes = count()
+        keeper = FlowKeeper(self._switch, "additions to OVN", lambda: self._messages(layout, is_first=next(writes) == 0))
+        async with asyncio.TaskGroup() as tasks:
+            tasks.create_task(keeper.run())
+            if isinstance(layout, Pipeline):
+                tasks.create_task(self.stale_connections.run(layout))
+                tasks.create_task(nat_announcements.run(self._switch, layout))
+
+    def _messages(self, layout: Pipeline | Unsupported, *, is_first: bool) -> bytes:
+        """The first write also deletes the flows for another layout or of another release of ovnloom, in the same transaction."""
+        changes = [openflow.delete(cookie, openflow.ALL_TABLES) for cookie in _COOKIES] if is_first else []
+        if isinstance(layout, Unsupported):
+            return b"".join(changes)
+        changes += map(openflow.add, self._flows(layout))
+        mode = openflow.match_ports_of_fragments() if self._switch.userspace else b""
+        return mode + openflow.bundle(changes)
+
+    def _flows(self, pipeline: Pipeline) -> list[Flow]:
+        first, *others = fragments.flows(pipeline, userspace=self._switch.userspace)
+        watched = first._replace(watched=True)  # ovn-controller deletes all flows when it starts
+        return [watched, *others, *hairpin.flows(pipeline), *nat_announcements.flows(pipeline)]

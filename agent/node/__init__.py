@@ -1,0 +1,1 @@
+"""Keeps the node in its desired state, and reports on it in the Node."""

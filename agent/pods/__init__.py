@@ -1,0 +1,1 @@
+"""The interfaces of Pods, and what the controller and the container runtime say about them."""

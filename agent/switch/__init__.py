@@ -1,0 +1,1 @@
+"""The local Open vSwitch: its database, its daemon and OpenFlow connections."""
