@@ -61,22 +61,43 @@ def _mtus_behind(kernel: Kernel, device: Device, address: str) -> set[int]:
 
 
 def reconcile(wanted: Collection[HostState], mtu: int, *, userspace: bool = False) -> Outcome:
-    """Addresses are removed only from links for which a plugin returns one. *mtu* is that of the pods; 0 if it is not known yet."""
+    """Writes what differs from *wanted*. *mtu* is that of the pods; 0 if it is not known yet."""
     with Kernel(PROTOCOL) as kernel:
-        blocked = {value.key: why for value in wanted if (why := _why_blocked(value, kernel, mtu))}
+        blocked = {}
+        for value in wanted:
+            if reason := _why_blocked(value, kernel, mtu):
+                blocked[value.key] = reason
         values = [value for value in wanted if value.key not in blocked]
-        for value in values:
-            if isinstance(value, Link):
-                checksum = False if value.checksum is None and userspace else value.checksum
-                kernel.set_link(replace(value, mtu=value.mtu or mtu, checksum=checksum))
-            elif isinstance(value, Sysctl):
-                kernel.set_sysctl(value)
-        addresses = [value for value in values if isinstance(value, Address)]
-        managed = {address.link for address in addresses}
-        kernel.set_addresses(addresses, [held for held in kernel.addresses(only_global=True) if held.link in managed])
-        _set_routes(kernel, (value if value.mtu < mtu else replace(value, mtu=0) for value in values if isinstance(value, Route)))
+
+        _set_links_and_sysctls(kernel, values, mtu, userspace=userspace)
+        _set_addresses(kernel, [value for value in values if isinstance(value, Address)])
+        _set_routes(kernel, [_without_needless_mtu(value, mtu) for value in values if isinstance(value, Route)])
         kernel.set_rules({_routing_rule(value): value.key for value in values if isinstance(value, Rule)})
-        return Outcome(kernel.written, blocked, {key: message for message, keys in kernel.take_errors().items() for key in keys})
+
+        refused: dict[str, str] = {}
+        for message, keys in kernel.take_errors().items():
+            refused |= dict.fromkeys(keys, message)
+        return Outcome(kernel.written, blocked, refused)
+
+
+def _set_links_and_sysctls(kernel: Kernel, values: Iterable[HostState], mtu: int, *, userspace: bool) -> None:
+    for value in values:
+        if isinstance(value, Link):
+            checksum = False if value.checksum is None and userspace else value.checksum
+            kernel.set_link(replace(value, mtu=value.mtu or mtu, checksum=checksum))
+        elif isinstance(value, Sysctl):
+            kernel.set_sysctl(value)
+
+
+def _set_addresses(kernel: Kernel, addresses: list[Address]) -> None:
+    """Removes other addresses only from links for which a plugin returns one."""
+    managed_links = {address.link for address in addresses}
+    present = [address for address in kernel.addresses(only_global=True) if address.link in managed_links]
+    kernel.set_addresses(addresses, present)
+
+
+def _without_needless_mtu(route: Route, mtu: int) -> Route:
+    return route if route.mtu < mtu else replace(route, mtu=0)
 
 
 def _why_blocked(value: HostState, kernel: Kernel, mtu: int) -> str:

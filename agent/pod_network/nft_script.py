@@ -50,24 +50,46 @@ def _script(lines: Iterable[str]) -> str:
 
 
 def _changes(old: Table, new: Table) -> Iterator[str]:
-    """Everything is made before it is referred to, and deleted after the last reference."""
-    for name, chain in new.chains.items():
-        if name not in old.chains:
-            yield f"add chain {_IN_TABLE} {name}" + (f" {{ {chain.hook}; policy accept; }}" if chain.hook else "")
-    yield from (_declaration(nft_map) for name, nft_map in new.maps.items() if name not in old.maps)
-    yield from (f"flush chain {_IN_TABLE} {name}" for name, chain in old.chains.items() if new.chains.get(name) != chain)
+    """Yields the commands. Everything is made before it is referred to, and deleted after the last reference."""
+    yield from _additions(old, new)
+    for name, chain in old.chains.items():
+        if new.chains.get(name) != chain:
+            yield f"flush chain {_IN_TABLE} {name}"
     for name, elements in new.elements.items():
-        before = old.elements.get(name, {})
-        if gone := [key for key, value in before.items() if elements.get(key) != value]:
-            yield f"delete element {_IN_TABLE} {name} {{ {', '.join(gone)} }}"
-        # A line for each, because nft quotes the line of a mistake.
-        if added := [f"{key} : {value}" if value else key for key, value in elements.items() if before.get(key) != value]:
-            yield f"add element {_IN_TABLE} {name} {{\n" + ",\n".join(added) + "\n}"
+        yield from _element_changes(name, old.elements.get(name, {}), elements)
     for name, chain in new.chains.items():
         if old.chains.get(name) != chain:
             yield from (f"add rule {_IN_TABLE} {name} {rule}" for rule in chain.rules)
-    yield from (f"delete {_word(nft_map)} {_IN_TABLE} {name}" for name, nft_map in old.maps.items() if name not in new.maps)
-    yield from (f"delete chain {_IN_TABLE} {name}" for name in old.chains if name not in new.chains)
+    yield from _deletions(old, new)
+
+
+def _additions(old: Table, new: Table) -> Iterator[str]:
+    for name, chain in new.chains.items():
+        if name not in old.chains:
+            hook = f" {{ {chain.hook}; policy accept; }}" if chain.hook else ""
+            yield f"add chain {_IN_TABLE} {name}{hook}"
+    for name, nft_map in new.maps.items():
+        if name not in old.maps:
+            yield _declaration(nft_map)
+
+
+def _element_changes(name: str, old: Mapping[str, str], new: Mapping[str, str]) -> Iterator[str]:
+    stale = [key for key, value in old.items() if new.get(key) != value]
+    if stale:
+        yield f"delete element {_IN_TABLE} {name} {{ {', '.join(stale)} }}"
+    added = [f"{key} : {value}" if value else key for key, value in new.items() if old.get(key) != value]
+    if added:
+        lines = ",\n".join(added)  # one for each, because nft quotes the line of a mistake
+        yield f"add element {_IN_TABLE} {name} {{\n{lines}\n}}"
+
+
+def _deletions(old: Table, new: Table) -> Iterator[str]:
+    for name, nft_map in old.maps.items():
+        if name not in new.maps:
+            yield f"delete {_word(nft_map)} {_IN_TABLE} {name}"
+    for name in old.chains:
+        if name not in new.chains:
+            yield f"delete chain {_IN_TABLE} {name}"
 
 
 def _word(nft_map: NftMap) -> str:

@@ -166,20 +166,37 @@ def differences(interface: PodInterface) -> list[str]:
 
 
 def _differences(interface: PodInterface, kernel: Kernel) -> Iterable[str]:
-    name, link, addresses = interface.name, kernel.devices[interface.name], kernel.addresses()
+    name = interface.name
+    link = kernel.devices[name]
+    addresses = kernel.addresses()
     if not link.up:
         yield f"{name} is down"
     if interface.mac and link.mac != interface.mac:
         yield f"{name} has MAC {link.mac}, not {interface.mac}"
     if interface.mtu and link.mtu != interface.mtu:
         yield f"{name} has MTU {link.mtu}, not {interface.mtu}"
-    yield from (f"{name} has lost the address {address}" for address in interface.addresses if Address(name, address) not in addresses)
-    main = [held for held in kernel.routes() if held.route.table == MAIN_TABLE]
-    hops = [(held.route.destination, hop) for held in main for hop in held.route.hops]
-    held_routes = {(destination, hop.gateway) for destination, hop in hops if hop.link == name}
-    # of several interfaces that are to have the default route, the last one has it; and a plugin's route may have replaced any
-    held_by_others = {destination for destination, hop in hops if hop.link != name and destination in DEFAULT.values()}
-    held_by_others |= {held.route.destination for held in main if held.protocol == POD_NETWORK_PROTOCOL}
+    for address in interface.addresses:
+        if Address(name, address) not in addresses:
+            yield f"{name} has lost the address {address}"
+    yield from _lost_routes(interface, kernel)
+
+
+def _lost_routes(interface: PodInterface, kernel: Kernel) -> Iterable[str]:
+    present = set()  # destinations and gateways
+    replaced = set()  # destinations
+    for held in kernel.routes():
+        if held.route.table != MAIN_TABLE:
+            continue
+        destination = held.route.destination
+        if held.protocol == POD_NETWORK_PROTOCOL:  # a plugin's route may have replaced any
+            replaced.add(destination)
+        for hop in held.route.hops:
+            if hop.link == interface.name:
+                present.add((destination, hop.gateway))
+            elif destination in DEFAULT.values():  # of several interfaces that are to have the default route, the last one has it
+                replaced.add(destination)
+
     for route in interface.all_routes:
-        if (route.destination, route.gateway) not in held_routes and route.destination not in held_by_others:
-            yield f"{interface.name} has lost the route to {route.destination}" + (f" via {route.gateway}" if route.gateway else "")
+        if (route.destination, route.gateway) not in present and route.destination not in replaced:
+            via = f" via {route.gateway}" if route.gateway else ""
+            yield f"{interface.name} has lost the route to {route.destination}{via}"

@@ -50,21 +50,34 @@ def _no_rate(port: ovs.Port) -> ovs.Operation:
 def _rates(wanted: Mapping[str, OvsQos], kept: Collection[str], switch: ovs.Switch) -> Iterator[list[ovs.Operation]]:
     used = set()
     for name, port in switch.ports.items():
-        value, held = wanted.get(name), switch.qos.get(port.qos)
-        if value is None and (held is None or name in kept or not _is_ours(held)):
-            used.add(port.qos)
-        elif value is None:
-            yield [_no_rate(port)]
-        elif held is not None and _is_as_wanted(value, held, switch):
+        value = wanted.get(name)
+        present = switch.qos.get(port.qos)
+        if value is None:
+            if present is not None and name not in kept and _is_ours(present):
+                yield [_no_rate(port)]
+            else:
+                used.add(port.qos)
+        elif present is not None and _is_as_wanted(value, present, switch):
             used.add(port.qos)
         else:
             yield _new_rate(value, port)
-    unused = {uuid for uuid, qos in switch.qos.items() if uuid not in used and _is_ours(qos)}
-    needed = {queue for uuid, qos in switch.qos.items() if uuid not in unused for queue in qos.queues.values()}
-    rows = [("QoS", uuid) for uuid in unused]
-    rows += [("Queue", queue.uuid) for queue in switch.queues.values() if queue.uuid not in needed and _is_ours(queue)]
-    if rows:
-        yield [{"op": "delete", "table": table, "where": ovs.where_uuid(uuid)} for table, uuid in rows]
+    if deletions := _unused_rows(used, switch):
+        yield deletions
+
+
+def _unused_rows(used: Collection[str], switch: ovs.Switch) -> list[ovs.Operation]:
+    """Returns the deletions of our rows in ``QoS`` that are not *used*, and of our queues that only those had."""
+    rows = []
+    needed_queues: set[str] = set()
+    for uuid, qos in switch.qos.items():
+        if uuid not in used and _is_ours(qos):
+            rows.append(("QoS", uuid))
+        else:
+            needed_queues.update(qos.queues.values())
+    for queue in switch.queues.values():
+        if queue.uuid not in needed_queues and _is_ours(queue):
+            rows.append(("Queue", queue.uuid))
+    return [{"op": "delete", "table": table, "where": ovs.where_uuid(uuid)} for table, uuid in rows]
 
 
 def _is_ours(row: ovs.Qos | ovs.Queue) -> bool:

@@ -216,9 +216,8 @@ class Uplinks:
         vlans = await netns.in_thread(lambda: [_read_nic_and_bridge(vlan_note)[1] for vlan_note in note.vlan_notes])
         if nic is None or bridge is None or None in vlans or self._switch.bridge_of(note.port_name) != note.bridge:
             return await self._give_up(note, f"{note.nic} was removed from {note.bridge}, or the switch has stopped")
-        if (upgraded := _upgraded_note(note)) != note:
-            note = self._taken[note.network] = upgraded
-            self._notes.write(note)
+        note = self._save_if_changed(note, _upgraded_note(note))
+
         link = await netns.in_thread(lambda: give_back.nic_of(_devices(), note))
         if link and link.mtu != note.mtu:
             note = await self._follow_mtu(note, link.mtu)
@@ -226,22 +225,31 @@ class Uplinks:
             await self._takeover.move(note)
             _, bridge = await netns.in_thread(lambda: _read_nic_and_bridge(note))
         if bridge and not bridge.has_address and note.configuration.has_address:
-            if not _has_dhcp_client(note):  # it removes one lease before it adds the next
-                log.warning("uplink.mended", bridge=note.bridge, addresses=str(note.configuration))
-                await netns.in_thread(lambda: _restore_bridge(note))
-        elif bridge and (updated := _updated_note(note, bridge, vlans)) != note:
-            note = self._taken[note.network] = updated
-            self._notes.write(note)
-        if uplink and (new_vlans := await netns.in_thread(lambda: _missing_vlans(note, uplink))):
+            await _restore_addresses(note)
+        elif bridge:
+            note = self._save_if_changed(note, _updated_note(note, bridge, vlans))
+
+        if uplink:
+            await self._follow_uplink(note, uplink, has_carrier=link is not None and link.carrier)
+
+    def _save_if_changed(self, note: TakeoverNote, updated: TakeoverNote) -> TakeoverNote:
+        if updated != note:
+            self._taken[note.network] = updated
+            self._notes.write(updated)
+        return updated
+
+    async def _follow_uplink(self, note: TakeoverNote, uplink: Uplink, *, has_carrier: bool) -> None:
+        """Applies the VLANs of *uplink*, and reports the network's state."""
+        new_vlans = await netns.in_thread(lambda: _missing_vlans(note, uplink))
+        if new_vlans:
             log.info("uplink.vlans", nic=note.nic, vlans=new_vlans)
             return await self._give_back(note)  # it is taken over again at once, with them
-        if uplink:
-            port = self._switch.ports.get(note.port_name)
-            vlan_ids = trunks(uplink, note)
-            trunk_update = rows.set_trunks(note.port_name, vlan_ids) if port and port.trunks != vlan_ids else []
-            await self._switch.commit([*trunk_update, *rows.map_network(self._switch.external_ids, note.network, note.bridge)])
-            no_carrier = self._carriers.is_lost(note.network, has_carrier=link is not None and link.carrier)
-            self._report(note.network, self._ready_report(note, no_carrier=no_carrier))
+        port = self._switch.ports.get(note.port_name)
+        vlan_ids = trunks(uplink, note)
+        trunk_update = rows.set_trunks(note.port_name, vlan_ids) if port and port.trunks != vlan_ids else []
+        await self._switch.commit([*trunk_update, *rows.map_network(self._switch.external_ids, note.network, note.bridge)])
+        no_carrier = self._carriers.is_lost(note.network, has_carrier=has_carrier)
+        self._report(note.network, self._ready_report(note, no_carrier=no_carrier))
 
     async def _follow_mtu(self, note: TakeoverNote, mtu: int) -> TakeoverNote:
         """Gives the bridge the NIC's new *mtu*. A VLAN port keeps its own as far as the NIC carries that."""
@@ -394,6 +402,13 @@ def _missing_vlans(note: TakeoverNote, uplink: Uplink) -> list[str]:
     devices = _devices()
     nic = give_back.nic_of(devices, note)
     return [link.name for link in vlan.selected(devices, nic, uplink)] if nic else []
+
+
+async def _restore_addresses(note: TakeoverNote) -> None:
+    if _has_dhcp_client(note):  # it removes one lease before it adds the next
+        return
+    log.warning("uplink.mended", bridge=note.bridge, addresses=str(note.configuration))
+    await netns.in_thread(lambda: _restore_bridge(note))
 
 
 def _restore_bridge(note: TakeoverNote) -> None:
