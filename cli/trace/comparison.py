@@ -224,40 +224,59 @@ class Tracer:
             comparison.results.append(result)
 
     def _compare(self, comparison: TraceComparison, answer: Answer, trace: TraceResult, result: ComparedResult) -> None:
+        """Records in *result* whether the flows of a node, as *trace* shows them, agree with the desired path."""
         way = comparison.desired
-        if answer.by_tunnel:  # only what happens at the receiver
-            if trace.verdict is Verdict.UNKNOWN:
-                return
-            arrival = way.steps[-1].verdict
-            result.agrees = _alike(arrival, trace.verdict) and (not arrival.passes or trace.port == way.port)
+        if answer.by_tunnel:
+            self._compare_at_receiver(way, trace, result)
             return
         if answer.backend and way.backend:
             backend = read_socket(answer.backend)
             if backend not in way.backends:
-                result.agrees, result.note = False, f"balanced to {answer.backend}, which is not desired"
+                result.agrees = False
+                result.note = f"balanced to {answer.backend}, which is not desired"
                 return
             way = self._follow(comparison.packet, backend)
         way = self._as_chosen(comparison.packet, way, trace)
-        if backend_note := answer.backend:
-            result.note = f"balanced to {backend_note}"
+        if answer.backend:
+            result.note = f"balanced to {answer.backend}"
         if way.port in self._network.router_ports and trace.port == comparison.packet.inport:
             trace.port = result.port = way.port  # the router's own answer came back to who asked
         if self._crosses_the_wire(way, trace, answer.node):
-            trace.port, trace.tunneled = way.port, True
+            trace.port = way.port
+            trace.tunneled = True
+        self._compare_at_sender(way, trace, result)
+
+    @staticmethod
+    def _compare_at_receiver(way: PacketPath, trace: TraceResult, result: ComparedResult) -> None:
+        """Compares only the last step of *way*: the receiver's node sees no other."""
+        if trace.verdict is Verdict.UNKNOWN:
+            return
+        arrival = way.steps[-1].verdict
+        result.agrees = _alike(arrival, trace.verdict) and (not arrival.passes or trace.port == way.port)
+
+    def _compare_at_sender(self, way: PacketPath, trace: TraceResult, result: ComparedResult) -> None:
+        """Compares the steps of *way* up to where the packet leaves the sender's node."""
         if way.ends_between_nodes and trace.verdict.passes:
             return
         if trace.port in way.crossings and trace.port != way.port and trace.verdict.passes:  # to a router's port on another node
-            result.agrees = all(step.verdict.passes for step in way.steps[: way.crossings[trace.port].start])
+            steps_before_crossing = way.steps[: way.crossings[trace.port].start]
+            result.agrees = all(step.verdict.passes for step in steps_before_crossing)
         elif trace.tunneled:
-            router_port = trace.port.removeprefix(ON_GATEWAY)
-            if trace.port not in self._network.ports and router_port in self._network.router_ports:
-                result.agrees, node = way.gets_to(router_port), f"the gateway node of {router_port}"
-            else:
-                result.agrees = trace.port == way.port and all(step.verdict.passes for step in way.steps[:-1])
-                node = f"the node of {trace.port}"
-            result.note, result.port = f"{result.note}, sent to {node}".removeprefix(", "), ""
+            self._compare_tunneled(way, trace, result)
         else:
             result.agrees = _same(way, trace)
+
+    def _compare_tunneled(self, way: PacketPath, trace: TraceResult, result: ComparedResult) -> None:
+        """Checks that the packet is sent to the right node: that of a gateway port, or of the receiver."""
+        router_port = trace.port.removeprefix(ON_GATEWAY)
+        if trace.port not in self._network.ports and router_port in self._network.router_ports:
+            result.agrees = way.gets_to(router_port)
+            node = f"the gateway node of {router_port}"
+        else:
+            result.agrees = trace.port == way.port and all(step.verdict.passes for step in way.steps[:-1])
+            node = f"the node of {trace.port}"
+        result.note = f"{result.note}, sent to {node}".removeprefix(", ")
+        result.port = ""
 
     def _crosses_the_wire(self, way: PacketPath, trace: TraceResult, node: str) -> bool:
         """Whether *node* sends the packet into the physical network of a receiver on another node. No tunnel is used there."""

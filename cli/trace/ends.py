@@ -71,27 +71,19 @@ class TraceRequest:
 
     @classmethod
     def read(cls, source: str, target: str, protocol: str = "", family: int = 0, more: Sequence[str] = ()) -> TraceRequest:
-        """Without *protocol* it is TCP if a port is given, else an echo request. Raises ``Invalid``.
+        """Parses the arguments of a trace. Without *protocol* it is TCP if a port is given, else an echo request. Raises ``Invalid``.
 
         *more* are the words that Kube-OVN's command takes: [MAC] [protocol [port]]. The MAC is found out here, whichever is given.
         """
         end, port = _with_port(target)
-        words = [word for number, word in enumerate(more) if number or not _MAC.fullmatch(word)]
-        if len(words) > 2 or (words and protocol) or (len(words) > 1 and port is not None):
-            raise Invalid(f"{shown(' '.join(more))} is too much: write the port behind the target and the protocol as --proto")
-        if words:
-            protocol, port = words[0], _port(words[1]) if len(words) > 1 else port
-        protocol = protocol or ("icmp" if port is None and not isinstance(end, ServiceEnd) else "tcp")
+        protocol, port = _protocol_and_port(more, protocol, port)
+        if not protocol:
+            protocol = "icmp" if port is None and not isinstance(end, ServiceEnd) else "tcp"
         if protocol not in PROTOCOLS:
             raise Invalid(f"--proto {shown(protocol)} is not known; choose one of {', '.join(PROTOCOLS)}")
         if family not in (0, 4, 6):
             raise Invalid(f"--family {family} is not known; choose 4 or 6")
-        if protocol == "icmp" and port is not None:
-            raise Invalid("--proto icmp has no ports: leave the one of the target out")
-        if protocol == "icmp" and isinstance(end, ServiceEnd):
-            raise Invalid("a Service is balanced by its ports only and answers no ping: choose --proto tcp, udp or sctp")
-        if protocol != "icmp" and port is None and not isinstance(end, ServiceEnd):
-            raise Invalid(f"--proto {protocol} needs the port of the target, as in {shown(f'{end}:80')}")
+        _check_target(end, protocol, port)
         return cls(_end(source, source), end, protocol, port, family)
 
     @classmethod
@@ -102,6 +94,30 @@ class TraceRequest:
         if len(words) not in (2, 3):
             raise Invalid(f"{shown(line)} is no question; write it as SRC DST[:PORT] [PROTO] [4|6]")
         return cls.read(words[0], words[1], "".join(words[2:]), family)
+
+
+def _protocol_and_port(more: Sequence[str], protocol: str, port: int | None) -> tuple[str, int | None]:
+    """Fills in *protocol* and *port* from ``[MAC] [protocol [port]]``. Raises ``Invalid`` if either is given twice."""
+    words = more[1:] if more and _MAC.fullmatch(more[0]) else more
+    if not words:
+        return protocol, port
+    has_port = len(words) > 1
+    if len(words) > 2 or protocol or (has_port and port is not None):
+        raise Invalid(f"{shown(' '.join(more))} is too much: write the port behind the target and the protocol as --proto")
+    if has_port:
+        port = _port(words[1])
+    return words[0], port
+
+
+def _check_target(target: End, protocol: str, port: int | None) -> None:
+    """Raises ``Invalid`` if *protocol* does not go with *target* and its *port*."""
+    if protocol == "icmp":
+        if port is not None:
+            raise Invalid("--proto icmp has no ports: leave the one of the target out")
+        if isinstance(target, ServiceEnd):
+            raise Invalid("a Service is balanced by its ports only and answers no ping: choose --proto tcp, udp or sctp")
+    elif port is None and not isinstance(target, ServiceEnd):
+        raise Invalid(f"--proto {protocol} needs the port of the target, as in {shown(f'{target}:80')}")
 
 
 def _with_port(text: str) -> tuple[End, int | None]:

@@ -36,37 +36,66 @@ class Kernel:
         self.assumed: dict[str, None] = {}
 
     def passed(self, received: Flow, link: str, *, reply: bool) -> Passed:
-        """*link* is the device that the packet comes in by; empty if the node sends it."""
+        """Takes a packet through conntrack, DNAT, routing, the filters and SNAT.
+
+        *link* is the device that the packet comes in by; empty if the node sends it.
+        """
         zone = Zone(self._node, "kernel")
         state, flow = self._connections.look_up(zone, received, reply=reply)
-        if state is State.REPLY:
-            packet = Passing(flow._replace(src=received.src), flow.reversed, state, flow.sender != received.sender, link)
-        else:
-            packet = Passing(flow, flow, state, redirected=False, incoming=link)
-        hop = self._redirection(packet) if state is State.NEW else None
-        if hop and hop.dropped:
-            return Passed(flow, refusal=hop.message)
-        self.hops += [hop] if hop else []
-        if hop and hop.sent:
-            flow = flow._replace(src=hop.sent.source, dst=hop.sent.destination, port=hop.sent.port)
-            packet = replace(packet, flow=flow, redirected=True)
-        way = None if flow.dst in self.host.local else self.host.route(packet.flow.src, flow.dst)
-        packet = replace(packet, outgoing=way.link if way else "")
-        if link and (decided := self._decided("forward" if way else "input", packet)) and decided[0].verb != "accept":
-            return Passed(flow, refusal=f"node {self._node} drops it: {decided[1]}")
-        why = "as the reply to a connection that it knows" if state is State.REPLY else ""
+        packet = _tracked(received, flow, state, link)
+        redirection = self._redirection(packet) if state is State.NEW else None
+        if redirection:
+            if redirection.dropped:
+                return Passed(flow, refusal=redirection.message)
+            self.hops.append(redirection)
+            if sent := redirection.sent:
+                flow = flow._replace(src=sent.source, dst=sent.destination, port=sent.port)
+                packet = replace(packet, flow=flow, redirected=True)
+        way = None
+        if flow.dst not in self.host.local:
+            way = self.host.route(packet.flow.src, flow.dst)
+            packet = replace(packet, outgoing=way.link)
+        if refusal := self._refusal("forward" if way else "input", packet):
+            return Passed(flow, refusal=refusal)
         if state is State.NEW:
-            flow, why = self._with_source(packet, masqueraded=bool(hop and hop.masqueraded)) if way else (flow, "")
+            flow = self._apply_snat(packet, way, redirection)
             self._connections.commit(zone, received, flow)
-        if flow != (packet.flow if state is State.NEW else received):
-            by = f" by {self._device(way.link)}" if way else ""
-            self.hops.append(Hop(f"node {self._node} passes it on{by} as {flow.sender} -> {flow.receiver} ({why})"))
-        elif way and way.link == NIC:
-            unknown = ", untranslated: it has not seen the request" if state is State.INVALID else ""
-            self.hops.append(Hop(f"node {self._node} sends it by {self._device(way.link)}{unknown}"))
-        elif way and link and (reply or link != NIC) and not hop:
-            self.hops.append(Hop(f"node {self._node} routes it by {way.link}"))
+            is_translated = flow != packet.flow
+        else:
+            is_translated = flow != received  # conntrack restores only replies
+            if is_translated:
+                self._record_translation(flow, way, "as the reply to a connection that it knows")
+        if way and not is_translated:
+            self._record_routing(packet, reply=reply, redirected=redirection is not None)
         return Passed(flow, way)
+
+    def _refusal(self, chain: str, packet: Passing) -> str:
+        """Returns why the filter *chain* drops *packet*; empty if it does not. The node's own packets are not filtered."""
+        decided = self._decided(chain, packet) if packet.incoming else None
+        if decided is None:
+            return ""
+        action, rule = decided
+        return "" if action.verb == "accept" else f"node {self._node} drops it: {rule}"
+
+    def _apply_snat(self, packet: Passing, way: WayOut | None, redirection: Hop | None) -> Flow:
+        """Returns the flow of a new connection as it leaves by *way*, and records the hop if its source changes."""
+        if way is None:
+            return packet.flow
+        flow, rule = self._with_source(packet, masqueraded=bool(redirection and redirection.masqueraded))
+        if flow != packet.flow:
+            self._record_translation(flow, way, rule)
+        return flow
+
+    def _record_translation(self, flow: Flow, way: WayOut | None, why: str) -> None:
+        by = f" by {self._device(way.link)}" if way else ""
+        self.hops.append(Hop(f"node {self._node} passes it on{by} as {flow.sender} -> {flow.receiver} ({why})"))
+
+    def _record_routing(self, packet: Passing, *, reply: bool, redirected: bool) -> None:
+        if packet.outgoing == NIC:
+            unknown = ", untranslated: it has not seen the request" if packet.state is State.INVALID else ""
+            self.hops.append(Hop(f"node {self._node} sends it by {self._device(packet.outgoing)}{unknown}"))
+        elif packet.incoming and (reply or packet.incoming != NIC) and not redirected:
+            self.hops.append(Hop(f"node {self._node} routes it by {packet.outgoing}"))
 
     @staticmethod
     def _device(link: str) -> str:
@@ -120,3 +149,11 @@ class Kernel:
                 port = flow.source_port if flow.source_port in action.ports or not action.ports else action.ports[0]
                 return flow._replace(src=source, source_port=port), rule
         return flow, ""
+
+
+def _tracked(received: Flow, restored: Flow, state: State, link: str) -> Passing:
+    """Returns the packet as nftables sees it after conntrack. A reply keeps the source that it came with until it leaves."""
+    if state is not State.REPLY:
+        return Passing(restored, restored, state, redirected=False, incoming=link)
+    redirected = restored.sender != received.sender
+    return Passing(restored._replace(src=received.src), restored.reversed, state, redirected=redirected, incoming=link)

@@ -95,38 +95,70 @@ def _action(words: Sequence[str], flow: Flow) -> Action | None:
 def _selector(
     words: list[str], packet: Passing, sets: Mapping[str, Sequence[Network]], local: Collection[Address]
 ) -> Callable[[str], bool] | None:
-    """Takes what is compared off *words*, and answers the test for a value. ``None``: the packet has no such field."""
+    """Takes what is compared off *words*, and returns the test for a value. ``None``: the packet has no such field."""
     flow = packet.flow
     if words[:2] == ["ct", "original"]:
         flow = packet.original
         words[:3] = {"proto-src": ["th", "sport"], "proto-dst": ["th", "dport"]}.get(words[2], words[2:3])
-    if (word := words.pop(0)) in ("iifname", "oifname"):
-        return lambda value: fnmatchcase(packet.incoming if word == "iifname" else packet.outgoing, value)
+    word = words.pop(0)
+    if word in ("iifname", "oifname"):
+        device = packet.incoming if word == "iifname" else packet.outgoing
+        return lambda value: fnmatchcase(device, value)
     match word, words.pop(0):
         case "ip" | "ip6", "saddr" | "daddr" as end:
-            address = flow.src if end == "saddr" else flow.dst
-            if address.version != _FAMILIES[word]:
-                return None
-            return lambda value: any(block.contains(address) for block in (sets[value[1:]] if value[0] == "@" else [read_block(value)]))
+            return _address_test(_address_at(flow, end), word, sets)
         case "th" | "tcp" | "udp" | "sctp", "sport" | "dport" as end:
-            if flow.protocol == "icmp" or word not in ("th", flow.protocol):
-                return None
-            number = flow.source_port if end == "sport" else flow.port
-            return lambda value: int(value.partition("-")[0]) <= number <= int(value.rpartition("-")[2])
+            return _port_test(flow, word, end)
         case "tcp", "flags":  # a trace follows the handshake
             return "syn".__eq__ if flow.protocol == "tcp" else None
-        case "meta", "l4proto":
-            return lambda value: value.replace("ipv6-icmp", "icmp").replace("icmpv6", "icmp") == flow.protocol
-        case "meta", "nfproto":
-            return lambda value: value == f"ipv{flow.src.version}"
-        case "ct", "state":
-            return lambda value: value == _STATES[packet.state]
-        case "ct", "direction":
-            return lambda value: (value == "reply") == (packet.state is State.REPLY)
-        case "ct", "status":
-            return {"dnat": packet.redirected}.__getitem__
+        case "meta", key:
+            return _meta_test(flow, key)
+        case "ct", key:
+            return _conntrack_test(packet, key)
         case "fib", "saddr" | "daddr" as end if words.pop(0) == "type":
-            return {"local": (flow.src if end == "saddr" else flow.dst) in local}.__getitem__
+            return {"local": _address_at(flow, end) in local}.__getitem__
         case "rt", "ipsec":
             return lambda value: value == "missing"
     raise ValueError(word)
+
+
+def _address_at(flow: Flow, end: str) -> Address:
+    return flow.src if end == "saddr" else flow.dst
+
+
+def _address_test(address: Address, family: str, sets: Mapping[str, Sequence[Network]]) -> Callable[[str], bool] | None:
+    if address.version != _FAMILIES[family]:
+        return None
+
+    def contains_address(value: str) -> bool:
+        blocks = sets[value[1:]] if value[0] == "@" else [read_block(value)]
+        return any(block.contains(address) for block in blocks)
+
+    return contains_address
+
+
+def _port_test(flow: Flow, header: str, end: str) -> Callable[[str], bool] | None:
+    if flow.protocol == "icmp" or header not in ("th", flow.protocol):
+        return None
+    port = flow.source_port if end == "sport" else flow.port
+    return lambda value: int(value.partition("-")[0]) <= port <= int(value.rpartition("-")[2])
+
+
+def _meta_test(flow: Flow, key: str) -> Callable[[str], bool]:
+    match key:
+        case "l4proto":
+            return lambda value: value.replace("ipv6-icmp", "icmp").replace("icmpv6", "icmp") == flow.protocol
+        case "nfproto":
+            return lambda value: value == f"ipv{flow.src.version}"
+    raise ValueError(key)
+
+
+def _conntrack_test(packet: Passing, key: str) -> Callable[[str], bool]:
+    match key:
+        case "state":
+            return lambda value: value == _STATES[packet.state]
+        case "direction":
+            return lambda value: (value == "reply") == (packet.state is State.REPLY)
+        case "status":
+            return {"dnat": packet.redirected}.__getitem__
+    raise ValueError(key)

@@ -76,28 +76,37 @@ class Resolver:
         self.nodes = Nodes(caches, config)
 
     def question(self, asked: TraceRequest) -> Question:
-        version = asked.family
+        """Resolves both ends of *asked*, and chooses the addresses of the first packet."""
         target = self._endpoint(asked.target, asked)
         source = self._sender(asked, target)
         if isinstance(asked.source, ServiceEnd):
             raise Invalid(f"{asked.source} sends nothing: a Service is a target only; name a pod behind it")
         if source.port is None:
-            self._require_one_holder(asked.target)
-            if isinstance(asked.target, ServiceEnd):
-                target = replace(target, addresses=tuple(filter(self.network.way_in, target.addresses)))
-                if not target.addresses:
-                    raise Invalid(f"{asked.target} has no address in an external Subnet; from outside, ask a NodePort: node/NAME:PORT")
-        families = [a.version for a in source.addresses if any(a.version == b.version for b in target.addresses)]
-        if not families or (version and version not in families):
-            raise Invalid(f"{asked.source} and {asked.target} have no addresses of {f'IPv{version}' if version else 'one family'}")
-        family = version or families[0]
-        src, dst = (next(a for a in place.addresses if a.version == family) for place in (source, target))
+            target = self._seen_from_outside(asked.target, target)
+        family = _common_family(asked, source, target)
+        src = _first_address(source, family)
+        dst = _first_address(target, family)
         if isinstance(asked.target, PodEnd) and source.port and target.port and not source.node:
             self._require_one_meaning(asked, source.port, target.port, dst)
         if source.node and not isinstance(asked.source, AddressEnd):
-            way = self.nodes.host(source.node).route(None, dst)
-            src = way.source or self.nodes.host(source.node).address_on(way.link, family) or src
+            src = self._source_on_node(source.node, dst) or src
         return Question(source, target, Flow(asked.protocol, src, SOURCE_PORT, dst, asked.port or target.number))
+
+    def _seen_from_outside(self, end: End, target: Endpoint) -> Endpoint:
+        """Returns *target* for a sender outside the cluster, which reaches a Service only by its addresses in external Subnets."""
+        self._require_one_holder(end)
+        if not isinstance(end, ServiceEnd):
+            return target
+        external_addresses = tuple(filter(self.network.way_in, target.addresses))
+        if not external_addresses:
+            raise Invalid(f"{end} has no address in an external Subnet; from outside, ask a NodePort: node/NAME:PORT")
+        return replace(target, addresses=external_addresses)
+
+    def _source_on_node(self, node: str, dst: Address) -> Address | None:
+        """Returns the source address that the kernel of *node* selects for *dst*."""
+        host = self.nodes.host(node)
+        way = host.route(None, dst)
+        return way.source or host.address_on(way.link, dst.version)
 
     def entering(self, port: Port, flow: Flow, node: str = "", gateway: Address | None = None) -> Packet:
         """*flow* as a frame from *port*. A node says its name and the *gateway* of its route."""
@@ -341,6 +350,20 @@ class Resolver:
         if node := self.node_at(address):
             return Endpoint((address,), self.network.ports.get(self.port_of_node(node)), node=node)
         return Endpoint((address,))
+
+
+def _common_family(asked: TraceRequest, source: Endpoint, target: Endpoint) -> int:
+    """Returns the IP version that is asked for, else the first that both ends have. Raises ``Invalid`` if one of them lacks it."""
+    target_families = {address.version for address in target.addresses}
+    for address in source.addresses:
+        if address.version in target_families and asked.family in (0, address.version):
+            return address.version
+    family = f"IPv{asked.family}" if asked.family else "one family"
+    raise Invalid(f"{asked.source} and {asked.target} have no addresses of {family}")
+
+
+def _first_address(end: Endpoint, family: int) -> Address:
+    return next(address for address in end.addresses if address.version == family)
 
 
 def _of_family(texts: Iterable[str], like: Address) -> Address | None:

@@ -512,7 +512,7 @@ class _Walk:
     # routers
 
     def routed(self, router: Router, entry: RouterPort) -> Port | None:
-        """Through *router*; answers the switch port behind the one that it leaves by."""
+        """Takes the packet through *router*. Returns the switch port behind the router port that it leaves by."""
         if self.way.places[-1:] != [router.name]:  # else it came straight back
             self.way.places.append(router.name)
         self.packet = replace(self.packet, inport=entry.name, outport="", ttl=self.packet.ttl - 1, state=State.UNTRACKED)
@@ -526,23 +526,33 @@ class _Walk:
         if out is None or self.hop is None:
             return None
         self.way.router_ports.setdefault(out.name, len(self.way.steps))
-        dst = self.packet.dst
-        known = [one for one in router.translations if one.outer == dst and one.is_at(out)]
-        if out is entry and known:
-            note = "no request was sent from there" if self.packet.reply else "no rule leads from there to a pod"
-            self.stop(Stage.ROUTE, router.name, Verdict.NOBODY, known[0].cause, f"{dst} is only what hosts outside see; {note}")
-            return None
-        if out is entry and any(front == dst for balancer in router.balancers for front, _ in balancer.fronts):
-            self.stop(Stage.BALANCE, router.name, Verdict.NOBODY, note=f"only other ports of {dst} are balanced")
+        destination_nats = _nats_with_external_ip(router, self.packet.dst, out)
+        if out is entry and self._ends_untranslated(router, destination_nats):
             return None
         self.packet = replace(self.packet, outport=out.name, eth_src=out.mac)
         self._let_out(router, entry, out)
-        if any(self._is_here(one, out) for one in known):
+        if any(self._is_here(nat, out) for nat in destination_nats):
             return self.routed(router, out)
+        return self._forward(router, out, self.hop)
+
+    def _ends_untranslated(self, router: Router, destination_nats: Sequence[Translation]) -> bool:
+        """Stops a packet for an external IP or a VIP of *router* to which neither DNAT nor a load balancer has applied."""
+        dst = self.packet.dst
+        if destination_nats:
+            why = "no request was sent from there" if self.packet.reply else "no rule leads from there to a pod"
+            self.stop(Stage.ROUTE, router.name, Verdict.NOBODY, destination_nats[0].cause, f"{dst} is only what hosts outside see; {why}")
+            return True
+        if _is_vip(router, dst):
+            self.stop(Stage.BALANCE, router.name, Verdict.NOBODY, note=f"only other ports of {dst} are balanced")
+            return True
+        return False
+
+    def _forward(self, router: Router, out: RouterPort, next_hop: Address) -> Port | None:
+        """Hands the packet to what *out* is connected to: a peer router or a switch. Returns the switch port that it gets to."""
         if peer := self.network.router_ports.get(out.peer):
-            if peer.has(self.hop):
+            if peer.has(next_hop):
                 return self.routed(self.network.routers[peer.router], peer)
-            self.stop(Stage.ROUTE, router.name, Verdict.NOBODY, note=f"{self.hop} is not the address of {peer.name}")
+            self.stop(Stage.ROUTE, router.name, Verdict.NOBODY, note=f"{next_hop} is not the address of {peer.name}")
             return None
         behind = self.network.behind(out.name)
         if behind is None:
@@ -598,57 +608,94 @@ class _Walk:
         return True
 
     def _let_out(self, router: Router, entry: RouterPort, out: RouterPort) -> None:
-        """Who leaves by the network of an address that stands for the sender is seen with that. The gateway node does it, or the pod's."""
-        packet, sources = self.packet, f"sources of {router.name}"
-        if any(not one.inward and one.inner.contains(packet.dst) and one.is_at(entry) for one in router.translations):
-            self._commit(sources, packet.flow)  # so that the reply keeps its source
-        own = [one for one in router.translations if one.inner.contains(packet.src) and one.is_at(out)]
-        is_backend = bool(out.chassis) and any(
-            (packet.src, packet.source_port) in backends
-            for balancer in router.balancers
-            if balancer.protocol == packet.protocol
-            for backends, _ in balancer.fronts.values()
-        )
-        if is_backend or not any(one.mac and self._is_here(one, out) for one in own):
+        """Undoes DNAT for a reply, or else applies SNAT. The gateway node does it, or the pod's node for distributed NAT."""
+        self._track_inbound(router, entry)
+        source_nats = [nat for nat in router.translations if nat.inner.contains(self.packet.src) and nat.is_at(out)]
+        is_backend = bool(out.chassis) and _is_from_backend(router, self.packet)
+        is_distributed_here = any(nat.mac and self._is_here(nat, out) for nat in source_nats)
+        if is_backend or not is_distributed_here:
             self.move(self._translating_node(None, out))
-        is_target = is_backend or any(one.inward and not one.stateless for one in own)
-        if is_target and self._look_up(f"destinations of {router.name}", Stage.ROUTE, router.name) is State.REPLY:
-            self.packet = replace(self.packet, eth_src=next((one.mac for one in own if one.mac and not is_backend), out.mac))
+        if not self._undo_dnat(router, out, source_nats, is_backend=is_backend):
+            self._apply_snat(router, out, source_nats)
+
+    def _track_inbound(self, router: Router, entry: RouterPort) -> None:
+        """Commits a connection from outside to an address that has SNAT, so that the reply keeps its source."""
+        if any(not nat.inward and nat.inner.contains(self.packet.dst) and nat.is_at(entry) for nat in router.translations):
+            self._commit(f"sources of {router.name}", self.packet.flow)
+
+    def _undo_dnat(self, router: Router, out: RouterPort, source_nats: Sequence[Translation], *, is_backend: bool) -> bool:
+        """Gives a reply the source that its request was sent to. Returns whether the packet is such a reply."""
+        has_dnat = is_backend or any(nat.inward and not nat.stateless for nat in source_nats)
+        if not has_dnat:
+            return False
+        if self._look_up(f"destinations of {router.name}", Stage.ROUTE, router.name) is not State.REPLY:
+            return False
+        external_macs = [nat.mac for nat in source_nats if nat.mac]
+        mac = external_macs[0] if external_macs and not is_backend else out.mac
+        self.packet = replace(self.packet, eth_src=mac)
+        return True
+
+    def _apply_snat(self, router: Router, out: RouterPort, source_nats: Sequence[Translation]) -> None:
+        """Replaces the source by the external IP of the first of *source_nats* that applies."""
+        applying = self._applying((nat for nat in source_nats if nat.outward), out)
+        if not applying:
             return
-        for seen in self._applying((one for one in own if one.outward), out)[:1]:
-            if not seen.inward and self._look_up(sources, Stage.ROUTE, router.name) is State.REPLY:
-                return
-            if seen.stateless or self._can_open:
-                self._translated(Stage.ROUTE, router.name, seen.cause, f"{packet.src} is seen as {seen.outer}")
-                self.packet = replace(self.packet, src=seen.outer, eth_src=seen.mac or out.mac)
-                if not seen.stateless:
-                    self._commit(sources, packet.flow)
+        nat = applying[0]
+        zone = f"sources of {router.name}"
+        if not nat.inward and self._look_up(zone, Stage.ROUTE, router.name) is State.REPLY:
+            return
+        if not nat.stateless and not self._can_open:
+            return
+        received = self.packet.flow
+        self._translated(Stage.ROUTE, router.name, nat.cause, f"{received.src} is seen as {nat.outer}")
+        self.packet = replace(self.packet, src=nat.outer, eth_src=nat.mac or out.mac)
+        if not nat.stateless:
+            self._commit(zone, received)
 
     def _route(self, router: Router, entry: RouterPort) -> tuple[RouterPort | None, Address | None]:
-        """Port and next hop. The router's own rules are asked when there is a route, and have the last word."""
+        """Returns the output port and the next hop. The router's policies are asked when there is a route, and have the last word."""
         routes = _routed(router, entry.table, self.packet)
         hops = list(routes)
         out, cause = routes[hops[0]]
         if out is None:
-            discarded = cause is not None
-            self.stop(Stage.ROUTE, router.name, Verdict.DROPPED if discarded else Verdict.NO_ROUTE, cause, "" if discarded else "no route")
+            if cause is None:
+                self.stop(Stage.ROUTE, router.name, Verdict.NO_ROUTE, note="no route")
+            else:  # a route that discards
+                self.stop(Stage.ROUTE, router.name, Verdict.DROPPED, cause)
             return None, None
         try:
-            rule = self._matching_rule(router, replace(self.packet, outport=out.name).fields)
+            policy = self._matching_rule(router, replace(self.packet, outport=out.name).fields)
         except Unreadable as reason:
             self.stop(Stage.ROUTE, router.name, Verdict.UNKNOWN, note=str(reason))
             return None, None
-        if rule and rule.action == "drop":
-            self.stop(Stage.ROUTE, router.name, Verdict.DROPPED, rule.cause)
+        if policy and policy.action == "drop":
+            self.stop(Stage.ROUTE, router.name, Verdict.DROPPED, policy.cause)
             return None, None
-        if rule and rule.action == "reroute":
-            hops = [hop for hop in rule.next_hops if hop.version == self.packet.dst.version] or hops
-            routes = {hop: (next((port for port in router.ports.values() if port.reaches(hop)), None), rule.cause) for hop in hops}
-            self.way.by_chassis |= not rule.chain and "is_chassis_resident" in rule.match
+        if policy and policy.action == "reroute":
+            return self._reroute(router, policy, hops)
+        hop = self._choose_next_hop(hops)
+        out, cause = routes[hop]
+        return self._use_next_hop(router, hop, out, cause)
+
+    def _reroute(self, router: Router, policy: RouterRule, routed_hops: Sequence[Address]) -> tuple[RouterPort | None, Address | None]:
+        """Applies a reroute *policy*. If it has no next hop of the packet's family, those of the routes stay."""
+        self.way.by_chassis |= not policy.chain and "is_chassis_resident" in policy.match
+        hops = [hop for hop in policy.next_hops if hop.version == self.packet.dst.version]
+        hop = self._choose_next_hop(hops or routed_hops)
+        out = next((port for port in router.ports.values() if port.reaches(hop)), None)
+        return self._use_next_hop(router, hop, out, policy.cause)
+
+    def _choose_next_hop(self, hops: Sequence[Address]) -> Address:
         hop = self._choose(hops, self.packet.next_hop)
         if len(hops) > 1:
-            self.way.next_hops, self.way.next_hop = tuple(hops), hop
-        out, cause = routes[hop]
+            self.way.next_hops = tuple(hops)
+            self.way.next_hop = hop
+        return hop
+
+    def _use_next_hop(
+        self, router: Router, hop: Address, out: RouterPort | None, cause: Cause | None
+    ) -> tuple[RouterPort | None, Address | None]:
+        """Records the routing step. Returns *out* and *hop*, or neither if the router cannot send there."""
         if out is None:
             self.stop(Stage.ROUTE, router.name, Verdict.NO_ROUTE, cause, f"{hop} is in no network of the router")
             return None, None
@@ -667,6 +714,24 @@ class _Walk:
             except Unreadable as reason:
                 raise Unreadable(f"{rule.cause.table} {rule.cause.key}: {reason}") from reason
         return None
+
+
+def _nats_with_external_ip(router: Router, address: Address, port: RouterPort) -> list[Translation]:
+    return [nat for nat in router.translations if nat.outer == address and nat.is_at(port)]
+
+
+def _is_vip(router: Router, address: Address) -> bool:
+    """Returns whether a load balancer of *router* has *address*, with any port."""
+    return any(vip == address for balancer in router.balancers for vip, _ in balancer.fronts)
+
+
+def _is_from_backend(router: Router, packet: Packet) -> bool:
+    """Returns whether the source of *packet* is a backend of a load balancer of *router*."""
+    source = (packet.src, packet.source_port)
+    for balancer in router.balancers:
+        if balancer.protocol == packet.protocol and any(source in backends for backends, _ in balancer.fronts.values()):
+            return True
+    return False
 
 
 def _routed(router: Router, table: str, packet: Packet) -> dict[Address, tuple[RouterPort | None, Cause | None]]:
