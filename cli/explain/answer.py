@@ -43,28 +43,35 @@ SHORT_NAMES = {
 
 
 def find_object(text: str, result: DryRunResult) -> tuple[Kind[Object], Key]:
-    """The object that *text* names: ``pod/shop/web``, ``subnet/web``, ``policy/shop/strict``. Raises ``ConfigError``.
+    """Returns the object that *text* names: ``pod/shop/web``, ``subnet/web``, ``policy/shop/strict``. Raises ``ConfigError``.
 
     A kind is known by its name, its plural, the end of its name, or by what kubectl calls it for short.
     """
     word, *rest = text.split("/")
     if not 1 <= len(rest) <= 2 or not all(rest):
         raise ConfigError([f"{text!r}: write KIND/NAMESPACE/NAME, or KIND/NAME for what has no namespace, like pod/default/web or node/n1"])
-    kinds = list(result.dry_run.kinds.values())
-    word = word.lower()
-    exact = [kind for kind in kinds if SHORT_NAMES.get(word, word).replace("-", "") in _names(kind)]
-    candidates = exact or [kind for kind in kinds if kind.kind.lower().endswith(word) and kind.namespaced == (len(rest) == 2)]
-    if not candidates:
-        raise ConfigError([f"{word}: unknown kind; {nearest(word, (kind.kind.lower() for kind in kinds))}"])
-    fitting = [kind for kind in candidates if kind.namespaced == (len(rest) == 2)]
-    if not fitting:
+    namespaced = len(rest) == 2
+    candidates = _kinds_called(word.lower(), list(result.dry_run.kinds.values()), namespaced=namespaced)
+    kinds = [kind for kind in candidates if kind.namespaced == namespaced]
+    if not kinds:
         shape = "KIND/NAMESPACE/NAME" if candidates[0].namespaced else "KIND/NAME"
         raise ConfigError([f"{text}: a {candidates[0].kind} is named as {shape}"])
-    keys = [(kind, Key(kind.resource, rest[0] if kind.namespaced else "", rest[-1])) for kind in fitting]
-    existing = [candidate for candidate in keys if candidate[1] in result.live.get(candidate[1].resource, {})]
-    if not existing:
-        raise ConfigError([f"{text}: there is no {' or '.join(kind.kind for kind in fitting)} of that name"])
-    return existing[0]
+    namespace = rest[0] if namespaced else ""
+    for kind in kinds:
+        key = Key(kind.resource, namespace, rest[-1])
+        if key in result.live.get(kind.resource, {}):
+            return kind, key
+    raise ConfigError([f"{text}: there is no {' or '.join(kind.kind for kind in kinds)} of that name"])
+
+
+def _kinds_called(word: str, kinds: list[Kind[Object]], *, namespaced: bool) -> list[Kind[Object]]:
+    """Returns the kinds that have the name *word*, else those of the same scope whose names end with it. Raises ``ConfigError``."""
+    name = SHORT_NAMES.get(word, word).replace("-", "")
+    if by_name := [kind for kind in kinds if name in _names(kind)]:
+        return by_name
+    if by_suffix := [kind for kind in kinds if kind.kind.lower().endswith(word) and kind.namespaced == namespaced]:
+        return by_suffix
+    raise ConfigError([f"{word}: unknown kind; {nearest(word, (kind.kind.lower() for kind in kinds))}"])
 
 
 def _names(kind: Kind[Object]) -> set[str]:

@@ -3,12 +3,13 @@
 from __future__ import annotations
 
 import re
-from collections import Counter
-from collections.abc import Mapping
+from collections import Counter, defaultdict
+from collections.abc import Iterable, Mapping
 from dataclasses import replace
 from typing import NamedTuple
 
 from ovnloom.cli.explain.desired import Findings
+from ovnloom.cli.explain.stages import Contributed
 from ovnloom.core.ipam.allocator import Ipam
 from ovnloom.core.kube.attachments import FIRST_INTERFACE, interfaces_of, selected_networks
 from ovnloom.core.kube.kinds import Pod
@@ -24,26 +25,52 @@ class InterfaceFindings(NamedTuple):
 
 
 def by_interface(pod: Pod, findings: Findings, ipam: Ipam) -> list[InterfaceFindings]:
-    """*findings* about *pod* by interface, ``eth0`` first. What concerns the whole Pod stays with that one."""
+    """Divides *findings* about *pod* among its interfaces, ``eth0`` first. What concerns the whole Pod stays with ``eth0``."""
     providers = _providers(pod)
     ports = {name: port_of(pod.metadata, provider) for name, provider in providers.items()}
     networks = {name: str(selection) for name, selection in selected_networks(pod).items() if name != FIRST_INTERFACE}
-    messages = {message: _meant(message, providers) or _meant(message, networks) or [FIRST_INTERFACE] for message in findings.messages}
-    holders = {address: name for name, port in ports.items() if (lease := ipam.lease(port)) for address in lease.addresses}
-    rows = {row: _meant(row.what, ports) or [holders.get(row.what.rpartition(" ")[2], FIRST_INTERFACE)] for row in findings.rows}
+    errors_by_interface = _messages_by_interface(findings.errors, providers, networks)
+    warnings_by_interface = _messages_by_interface(findings.warnings, providers, networks)
+    rows_by_interface = _rows_by_interface(findings.rows, ports, ipam)
     interfaces = []
     for name, provider in providers.items():
-        errors = tuple(message for message in findings.errors if name in messages[message])
-        warnings = tuple(message for message in findings.warnings if name in messages[message])
+        errors = tuple(errors_by_interface[name])
+        warnings = tuple(warnings_by_interface[name])
         lease = ipam.lease(ports[name])
         if name != FIRST_INTERFACE and lease is None:
             if not errors and not warnings:  # another CNI plugin makes it and gives it its address
                 continue
-            errors, warnings = (*errors, *warnings), ()
-        own = tuple(row for row, names in rows.items() if name in names)
-        own_findings = replace(findings, errors=errors, warnings=warnings, rows=own, lease=lease)
-        interfaces.append(InterfaceFindings(name, provider, own_findings if name == FIRST_INTERFACE else replace(own_findings, waits=())))
+            errors += warnings
+            warnings = ()
+        waits = findings.waits if name == FIRST_INTERFACE else ()
+        own_findings = replace(findings, errors=errors, warnings=warnings, rows=tuple(rows_by_interface[name]), lease=lease, waits=waits)
+        interfaces.append(InterfaceFindings(name, provider, own_findings))
     return interfaces
+
+
+def _messages_by_interface(
+    messages: Iterable[str], providers: Mapping[str, str], networks: Mapping[str, str]
+) -> defaultdict[str, list[str]]:
+    """Assigns each message to the interfaces whose provider it names, else to those whose network it names, else to ``eth0``."""
+    assigned: defaultdict[str, list[str]] = defaultdict(list)
+    for message in messages:
+        for interface in _meant(message, providers) or _meant(message, networks) or [FIRST_INTERFACE]:
+            assigned[interface].append(message)
+    return assigned
+
+
+def _rows_by_interface(rows: Iterable[Contributed], ports: Mapping[str, str], ipam: Ipam) -> defaultdict[str, list[Contributed]]:
+    """Assigns each row to the interfaces whose port it names, else to the one with whose address it ends, else to ``eth0``."""
+    interface_by_address: dict[str, str] = {}
+    for interface, port in ports.items():
+        if lease := ipam.lease(port):
+            interface_by_address |= dict.fromkeys(lease.addresses, interface)
+    assigned: defaultdict[str, list[Contributed]] = defaultdict(list)
+    for row in dict.fromkeys(rows):
+        last_word = row.what.rpartition(" ")[2]
+        for interface in _meant(row.what, ports) or [interface_by_address.get(last_word, FIRST_INTERFACE)]:
+            assigned[interface].append(row)
+    return assigned
 
 
 def _providers(pod: Pod) -> dict[str, str]:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import re
 from collections import deque
-from collections.abc import Iterable, Iterator, Mapping
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from functools import cached_property, partial
 from itertools import chain, islice
@@ -176,25 +176,23 @@ class Verifier:
         return named
 
     def _behind(self, service: Named, target: Target) -> Iterator[tuple[End, int | str | None, str]]:
-        """The pods that a Service chooses, each with the port that it means there."""
+        """Yields the pods that a Service selects, each with the target port and the protocol."""
         key = service.namespace, service.name
         if key not in self._cluster.services:
             raise Invalid(f"svc/{service.namespace}/{service.name} is not in the manifests")
-        if (body := self._cluster.services[key]) is None:
+        manifest = self._cluster.services[key]
+        if manifest is None:
             return
-        spec = body.get("spec") or {}
-        ports = [port for port in spec.get("ports") or () if target.port in (None, port.get("port"), port.get("name"))]
-        if target.protocol or len(ports) > 1:  # one number may stand for two protocols
-            ports = [port for port in ports if _protocol(port) == (target.protocol or "tcp")]
-        if len(ports) != 1:
-            known = ", ".join(str(port.get("port")) for port in spec.get("ports") or ())
-            raise Invalid(f"svc/{service.namespace}/{service.name}: say which of its ports you mean; it has {known or 'none'}")
-        selector = spec.get("selector") or {}
-        chosen = [pod for pod in self._cluster.pods(service.namespace) if selector and selector.items() <= pod.metadata.labels.items()]
-        if not chosen and not self._cluster.problems:  # else it may be one of those with a fault
+        spec = manifest.get("spec") or {}
+        port = _service_port(service, spec.get("ports") or (), target)
+        for pod in self._selected_pods(service, spec.get("selector") or {}):
+            yield PodEnd(service.namespace, pod.metadata.name), port.get("targetPort") or port["port"], _protocol(port)
+
+    def _selected_pods(self, service: Named, selector: Mapping[str, str]) -> list[Pod]:
+        pods = [pod for pod in self._cluster.pods(service.namespace) if selector and selector.items() <= pod.metadata.labels.items()]
+        if not pods and not self._cluster.problems:  # else it may be one of those with a fault
             raise Invalid(f"svc/{service.namespace}/{service.name}: its selector chooses no pod of the manifests")
-        for pod in chosen:
-            yield PodEnd(service.namespace, pod.metadata.name), ports[0].get("targetPort") or ports[0]["port"], _protocol(ports[0])
+        return pods
 
     def _ports(self, end: End, port: int | str | None, protocol: str) -> Iterator[tuple[str, int | None]]:
         if port is None:
@@ -251,6 +249,18 @@ def _block(word: str) -> Network | None:
         return net.network(word if "/" in word else f"{word}/{net.BITS[net.address(word).version]}")
     except ValueError:
         return None
+
+
+def _service_port(service: Named, ports: Sequence[Mapping[str, Any]], target: Target) -> Mapping[str, Any]:
+    """Returns the one of a Service's *ports* that *target* means. Raises ``Invalid`` if there is none, or several."""
+    matching = [port for port in ports if target.port in (None, port.get("port"), port.get("name"))]
+    if target.protocol or len(matching) > 1:  # one number may stand for two protocols
+        protocol = target.protocol or "tcp"
+        matching = [port for port in matching if _protocol(port) == protocol]
+    if len(matching) != 1:
+        numbers = ", ".join(str(port.get("port")) for port in ports)
+        raise Invalid(f"svc/{service.namespace}/{service.name}: say which of its ports you mean; it has {numbers or 'none'}")
+    return matching[0]
 
 
 def _protocol(port: Mapping[str, Any]) -> str:
