@@ -23,7 +23,7 @@ from ovnloom.core import config
 from ovnloom.core.engine.inherited import ROWS_LEFT
 from ovnloom.core.kube.client import Client
 from ovnloom.core.kube.cluster import CLUSTER_KEY
-from ovnloom.core.kube.failure import WAITING
+from ovnloom.core.kube.failure import WAITING, Failure
 from ovnloom.core.kube.kinds import NODES, PODS, VPCS
 from ovnloom.core.kube.resource import Key
 from ovnloom.core.plugin_host import loading, plugins
@@ -180,48 +180,84 @@ async def _load(cluster: Cluster, dry_run: DryRun) -> None:
 
 def rehearse(dry_run: DryRun, report: Report) -> None:
     """Takes over the copies in *dry_run*, and adds the outcome to *report*."""
-    kinds = (cache for cache in dry_run.caches.values() if cache.kind.crd or cache.kind.kind in KEPT_KINDS)
-    report.kept = {cache.kind.kind: len(cache) for cache in kinds if len(cache)}
+    report.kept = _kept_counts(dry_run)
+    _adjust_objects(dry_run, report)
+    _mark_inherited_rows(dry_run)
+    _label_gateway_nodes(dry_run, report)
+    inherited_rows = {row.uuid: row.table for row in northbound.rows(dry_run.database.replica) if row.is_inherited}
+    addresses_before = _pod_addresses(dry_run)
+    dry_run.settle()
+    report.rows = _fates(inherited_rows, dry_run.database)
+    _report_failures(dry_run, report)
+    for key, addresses in _pod_addresses(dry_run).items():
+        if not addresses_before.get(key, set()) <= addresses:
+            report.blockers.append(Finding(_subject(key, dry_run), "it would get another address or MAC; delete it first"))
+    report.blockers = sorted(set(report.blockers))
+    report.differences = sorted(set(report.differences))
+
+
+def _kept_counts(dry_run: DryRun) -> dict[str, int]:
+    caches = (cache for cache in dry_run.caches.values() if cache.kind.crd or cache.kind.kind in KEPT_KINDS)
+    return {cache.kind.kind: len(cache) for cache in caches if len(cache)}
+
+
+def _adjust_objects(dry_run: DryRun, report: Report) -> None:
+    """Patches the objects as a takeover does, and reports what is different for them afterwards."""
     for resource in adjustments.RESOURCES & dry_run.caches.keys():
         kind = dry_run.kinds[resource]
         for obj in map(plain, dry_run.caches[resource].all()):
             if patch := adjustments.patch(resource, obj):
                 dry_run.put(merged(obj, patch) | {"apiVersion": kind.api_version, "kind": kind.kind})
-            report.differences += (
-                Finding(f"{kind.kind} {obj['metadata']['name']}", text) for text in adjustments.differences(resource, obj)
-            )
-    database = dry_run.database
-    dnat_rules = dry_run.caches.get(adjustments.DNAT_RULES, ())
+            for difference in adjustments.differences(resource, obj):
+                report.differences.append(Finding(f"{kind.kind} {obj['metadata']['name']}", difference))
+
+
+def _mark_inherited_rows(dry_run: DryRun) -> None:
+    dnat_rules = {key.name for key in dry_run.caches.get(adjustments.DNAT_RULES, ())}
     vpcs = map(plain, dry_run.caches[VPCS.resource].all())
-    database.commit(northbound.vendor_marks(database.replica, {key.name for key in dnat_rules}, vpcs))
-    for name in adjustments.unlabelled_gateways([plain(node) for node in dry_run.caches[NODES.resource].all()], database.replica):
+    dry_run.database.commit(northbound.vendor_marks(dry_run.database.replica, dnat_rules, vpcs))
+
+
+def _label_gateway_nodes(dry_run: DryRun, report: Report) -> None:
+    nodes = [plain(node) for node in dry_run.caches[NODES.resource].all()]
+    for name in adjustments.unlabelled_gateways(nodes, dry_run.database.replica):
         dry_run.put({"apiVersion": "v1", "kind": "Node", "metadata": {"name": name, "labels": {adjustments.GATEWAY_LABEL: "true"}}})
         report.differences.append(
             Finding(f"Node {name}", f"it is a gateway, and gets {adjustments.GATEWAY_LABEL}=true back, which Kube-OVN has cleared")
         )
-    before = {row.uuid: row.table for row in northbound.rows(database.replica) if row.is_inherited}
-    addresses = _pod_addresses(dry_run)
-    dry_run.settle()
-    report.rows = _fates(before, database)
+
+
+def _report_failures(dry_run: DryRun, report: Report) -> None:
+    """Sorts the failures of *dry_run* into blockers and differences."""
     failures = [failure for failure in dry_run.failures if failure.reason != WAITING]
+    blocking = _blocking_objects(dry_run, failures)
+    for failure in failures:
+        subject = _subject(failure.key, dry_run)
+        if failure.reason in ("WorkloadExists", "DeploymentExists") and failure.key.resource in GATEWAYS:
+            report.differences.append(Finding(subject, "its Pods are replaced, which pauses its traffic for seconds"))
+        elif not _is_worth_reporting(failure):
+            continue
+        elif failure.key in blocking or failure.reason == "DeletionsHeld":
+            report.blockers.append(Finding(subject, str(failure.message)))
+        else:
+            report.differences.append(Finding(subject, str(failure.message)))
+
+
+def _blocking_objects(dry_run: DryRun, failures: Iterable[Failure]) -> set[Key]:
+    """Returns the objects whose inherited rows are left, and those other than Pods that are refused."""
     held = {failure.key for failure in failures if failure.reason == ROWS_LEFT} - {CLUSTER_KEY}
     refused = {key for key in (*dry_run.engine.errors, *dry_run.engine.pending_rows.refused) if key.resource != PODS.resource}
-    for failure in failures:
-        if failure.reason in ("WorkloadExists", "DeploymentExists") and failure.key.resource in GATEWAYS:
-            report.differences.append(
-                Finding(_subject(failure.key, dry_run), "its Pods are replaced, which pauses its traffic for seconds")
-            )
-        elif failure.key.name == objects.NAT_CONFIG and str(failure.message).startswith("data.image:"):
-            continue  # the takeover removes it
-        elif failure.reason == ROWS_LEFT and EGRESS_GATEWAY_ROWS in str(failure.message):
-            continue  # they go with Kube-OVN's Deployment
-        elif failure.reason != ROWS_LEFT or failure.key == CLUSTER_KEY:
-            blocks = failure.key in held | refused or failure.reason == "DeletionsHeld"
-            (report.blockers if blocks else report.differences).append(Finding(_subject(failure.key, dry_run), str(failure.message)))
-    for key, now in _pod_addresses(dry_run).items():
-        if not addresses.get(key, set()) <= now:
-            report.blockers.append(Finding(_subject(key, dry_run), "it would get another address or MAC; delete it first"))
-    report.blockers, report.differences = sorted(set(report.blockers)), sorted(set(report.differences))
+    return held | refused
+
+
+def _is_worth_reporting(failure: Failure) -> bool:
+    if failure.key.name == objects.NAT_CONFIG and str(failure.message).startswith("data.image:"):
+        return False  # the takeover removes it
+    if failure.reason != ROWS_LEFT:
+        return True
+    if EGRESS_GATEWAY_ROWS in str(failure.message):
+        return False  # they go with Kube-OVN's Deployment
+    return failure.key == CLUSTER_KEY
 
 
 def _pod_addresses(dry_run: DryRun) -> dict[Key, set[tuple[str, str]]]:

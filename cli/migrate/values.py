@@ -115,35 +115,61 @@ def unserved_values(installation: Sequence[Json]) -> Json:
 def _values(installation: Sequence[Json]) -> Iterator[tuple[str, Any]]:
     workloads = main_workloads(installation)
     settings = {name: settings_of(workload) for name, workload in workloads.items()}
+    controller = settings[CONTROLLER]
     yield "namespace", workloads[CONTROLLER]["metadata"]["namespace"]
     yield "networking.ENABLE_SSL", False
     for name, keys in KEYS.items():
         yield from _translated(settings[name], keys)
-    if "--np-enforcement" in settings[CONTROLLER]:  # the v2 chart adds quotation marks, with which Kube-OVN enforces as standard
-        yield "func.NP_ENFORCEMENT", "lax" if settings[CONTROLLER]["--np-enforcement"] == "lax" else "standard"
-    cidr = settings[CONTROLLER].get("--default-cidr", "")
-    stack = "dual_stack" if "," in cidr else "ipv6" if ":" in cidr else "ipv4"
-    yield "networking.NET_STACK", stack
-    yield from _translated(settings[CONTROLLER], {flag: f"{stack}.{key}" for flag, key in NETWORK_KEYS.items()})
-    if settings[CONTROLLER].get("--network-type") == "vlan":
-        yield from _translated(settings[CONTROLLER], VLAN_KEYS)
+    if "--np-enforcement" in controller:  # the v2 chart adds quotation marks, with which Kube-OVN enforces as standard
+        yield "func.NP_ENFORCEMENT", "lax" if controller["--np-enforcement"] == "lax" else "standard"
+    yield from _network_values(controller)
     if priority := re.match(r"\d+", settings[AGENT].get("--cni-conf-name", "")):
         yield "cni_conf.CNI_CONFIG_PRIORITY", priority[0]
-    volumes = (volume for workload in workloads.values() for volume in pod_spec(workload).get("volumes", ()))
-    folders = {volume["name"]: volume["hostPath"]["path"] for volume in volumes if "hostPath" in volume}
-    yield from _translated(folders, FOLDER_KEYS)
-    if logs := folders.get("host-log-ovn"):
-        yield "log_conf.LOG_DIR", str(PurePosixPath(logs).parent)
-    if selector := {key: value for key, value in pod_spec(workloads[SWITCH]).get("nodeSelector", {}).items() if key != "kubernetes.io/os"}:
-        yield "nodes.nodeSelector", selector
-    for name in (CENTRAL, SWITCH):  # these run the same programs as before
-        if memory := pod_spec(workloads[name])["containers"][0].get("resources", {}).get("limits", {}).get("memory"):
-            yield f"{name}.limits.memory", memory
+    yield from _host_path_values(workloads)
+    yield from _scheduling_values(workloads)
     yield from AS_BEFORE.items()
-    if settings_of(workloads[CONTROLLER]).get("--enable-lb") != "false":
+    if controller.get("--enable-lb") != "false":
         yield "config.morePlugins.service.hairpinFromVip", True  # with another source, open connections of Pods to themselves would hang
     if named(installation, "DaemonSet", "kube-ovn-pinger"):
         yield "config.morePlugins.pinger", {}
+
+
+def _network_values(controller: Mapping[str, str]) -> Iterator[tuple[str, Any]]:
+    """Yields the IP families, CIDRs and VLAN of the default network, from the flags of the *controller*."""
+    stack = _net_stack(controller.get("--default-cidr", ""))
+    yield "networking.NET_STACK", stack
+    yield from _translated(controller, {flag: f"{stack}.{key}" for flag, key in NETWORK_KEYS.items()})
+    if controller.get("--network-type") == "vlan":
+        yield from _translated(controller, VLAN_KEYS)
+
+
+def _net_stack(cidr: str) -> str:
+    if "," in cidr:
+        return "dual_stack"
+    return "ipv6" if ":" in cidr else "ipv4"
+
+
+def _host_path_values(workloads: Mapping[str, Json]) -> Iterator[tuple[str, Any]]:
+    folders = {}
+    for workload in workloads.values():
+        for volume in pod_spec(workload).get("volumes", ()):
+            if "hostPath" in volume:
+                folders[volume["name"]] = volume["hostPath"]["path"]
+    yield from _translated(folders, FOLDER_KEYS)
+    if logs := folders.get("host-log-ovn"):
+        yield "log_conf.LOG_DIR", str(PurePosixPath(logs).parent)
+
+
+def _scheduling_values(workloads: Mapping[str, Json]) -> Iterator[tuple[str, Any]]:
+    """Yields the node selector and the memory limits."""
+    node_selector = pod_spec(workloads[SWITCH]).get("nodeSelector", {})
+    labels = {key: value for key, value in node_selector.items() if key != "kubernetes.io/os"}
+    if labels:
+        yield "nodes.nodeSelector", labels
+    for name in (CENTRAL, SWITCH):  # these run the same programs as before
+        container = pod_spec(workloads[name])["containers"][0]
+        if memory := container.get("resources", {}).get("limits", {}).get("memory"):
+            yield f"{name}.limits.memory", memory
 
 
 def _translated(settings: Mapping[str, str], keys: Mapping[str, str]) -> Iterator[tuple[str, Any]]:
