@@ -20,22 +20,15 @@ def sb(cluster: Cluster, words: list[str]) -> None:
 
 
 def run_action(cluster: Cluster, database: Database, words: list[str]) -> None:
-    action, more = (words or [""])[0], words[1:]
-    most_arguments = {"status": 0, "kick": 1, "backup": 0, "dbstatus": 0, "restore": 1 if database is NB else 0}
-    if action not in most_arguments:
-        raise UsageError(f"{action!r} is not one of {', '.join(most_arguments)}" if action else "say what is to be done with it")
-    if len(more) > most_arguments[action] or (action == "kick" and not more):
-        raise UsageError(f"{action} takes {'one argument' if most_arguments[action] else 'no arguments'}, not {len(more)}")
+    action, *arguments = words or [""]
+    check_action(database, action, arguments)
     if action == "status":
-        members = central_pods(cluster)
-        leading = [pod for pod in members if pod.ready and pod.labels.get(database.leader_label) == "true"]
-        first_responding = cluster.first_responding(leading) if leading and len(members) > 1 else None
-        print_each(  # without a leader, what each member says
-            [first_responding] if first_responding else leading or members,
+        print_each(
+            members_for_status(cluster, database),
             lambda pod: f"{cluster_status(cluster, database, pod)}\n{storage_status(cluster, database, pod)}",
         )
     elif action == "kick":
-        print(kick(cluster, database, more[0]), end="")
+        print(kick(cluster, database, arguments[0]), end="")
     elif action == "dbstatus":
         print_each(central_pods(cluster), lambda pod: f"{pod.name} on {pod.node}: {storage_status(cluster, database, pod)}")
     elif action == "backup":
@@ -43,7 +36,31 @@ def run_action(cluster: Cluster, database: Database, words: list[str]) -> None:
     elif database is SB:
         raise CommandError("the southbound database needs no backup: ovn-northd makes it from the northbound one, and nodes add their part")
     else:
-        restore(cluster, Path(more[0]) if more else None)
+        restore(cluster, Path(arguments[0]) if arguments else None)
+
+
+def check_action(database: Database, action: str, arguments: Sequence[str]) -> None:
+    """Raises ``UsageError`` if *action* is unknown or has the wrong number of *arguments*."""
+    most_arguments = {"status": 0, "kick": 1, "backup": 0, "dbstatus": 0, "restore": 1 if database is NB else 0}
+    if not action:
+        raise UsageError("say what is to be done with it")
+    if action not in most_arguments:
+        raise UsageError(f"{action!r} is not one of {', '.join(most_arguments)}")
+    if len(arguments) > most_arguments[action] or (action == "kick" and not arguments):
+        expected_arguments = "one argument" if most_arguments[action] else "no arguments"
+        raise UsageError(f"{action} takes {expected_arguments}, not {len(arguments)}")
+
+
+def members_for_status(cluster: Cluster, database: Database) -> Sequence[Pod]:
+    """Returns the pod of the Raft leader; without a leader, those of all members."""
+    members = central_pods(cluster)
+    leaders = [pod for pod in members if pod.ready and pod.labels.get(database.leader_label) == "true"]
+    if not leaders:
+        return members
+    if len(members) == 1:
+        return leaders
+    responding = cluster.first_responding(leaders)
+    return [responding] if responding else leaders
 
 
 def print_each(pods: Sequence[Pod], said: Callable[[Pod], str]) -> None:

@@ -52,30 +52,69 @@ def network_condition(node: Mapping[str, Any]) -> dict[str, str]:
 
 
 def environment_faults(facts: Mapping[str, str], condition: Mapping[str, str] | None = None) -> dict[str, list[str]]:
-    """By what was checked. A message that begins with Error is a fault; others are worth a look. *condition*: the agent's own verdict."""
-    runtime, condition = json.loads(facts.get("runtime") or "{}"), condition or {}
-    errors = [f"Error: {error}" for error in runtime.get("errors", ())]
-    cni = [*(errors or configuration_faults(facts)), *runtime.get("warnings", ())]
-    system = [f"Error: {condition.get('message')}"] if condition.get("status") == "True" and not errors else []
+    """Returns the messages of each check. One that begins with Error is a fault; others are worth a look.
+
+    *condition* is the agent's own verdict.
+    """
+    condition = condition or {}
+    runtime = json.loads(facts.get("runtime") or "{}")
+    runtime_errors = [f"Error: {error}" for error in runtime.get("errors", ())]
+    cni_faults = runtime_errors or configuration_faults(facts)
+    return {
+        "cni configuration": [*cni_faults, *runtime.get("warnings", ())],
+        "system ipv4 config": system_faults(facts, condition, has_runtime_errors=bool(runtime_errors)),
+        "checksum value": checksum_faults(facts),
+        "dns config": dns_faults(facts),
+        "firewall config": firewall_faults(facts, condition),
+        "geneve 6081 connection": tunnel_faults(facts),
+    }
+
+
+def system_faults(facts: Mapping[str, str], condition: Mapping[str, str], *, has_runtime_errors: bool) -> list[str]:
+    faults = []
+    if condition.get("status") == "True" and not has_runtime_errors:
+        faults.append(f"Error: {condition.get('message')}")
     if condition.get("reason") == "UnsupportedOvnVersion":
-        system.append(f"Error: {condition['message']}")
+        faults.append(f"Error: {condition['message']}")
     if facts["probing"].strip() == "0":
-        system.append("net.ipv4.tcp_mtu_probing is 0: where a path has a smaller MTU and drops ICMP, connections hang; 1 finds it out")
+        faults.append("net.ipv4.tcp_mtu_probing is 0: where a path has a smaller MTU and drops ICMP, connections hang; 1 finds it out")
     if facts["recycle"].strip() == "1":
-        system.append("Error: net.ipv4.tcp_tw_recycle is 1 and breaks connections to NodePorts: set it to 0")
-    bad = [f"{name} {value}" for name, value in counters(facts["counters"]).items() if name.endswith("InCsumErrors") and value]
-    checksums = [f"{', '.join(bad)}: if they grow, `ethtool -K NIC tx off` on the NIC of the tunnels helps"] if bad else []
-    searched = [word for line in facts["resolv"].splitlines() if line.startswith("search ") for word in line.split()[1:] if word != "."]
-    dns = [f"pods search names in {' '.join(searched)}, too: a wildcard there answers for Services"] if searched else []
-    firewall = [f"Error: {condition['message']}"] if condition.get("reason") == "FirewallDropsTraffic" else []
+        faults.append("Error: net.ipv4.tcp_tw_recycle is 1 and breaks connections to NodePorts: set it to 0")
+    return faults
+
+
+def checksum_faults(facts: Mapping[str, str]) -> list[str]:
+    errors = [f"{name} {value}" for name, value in counters(facts["counters"]).items() if name.endswith("InCsumErrors") and value]
+    if not errors:
+        return []
+    return [f"{', '.join(errors)}: if they grow, `ethtool -K NIC tx off` on the NIC of the tunnels helps"]
+
+
+def dns_faults(facts: Mapping[str, str]) -> list[str]:
+    search_domains = []
+    for line in facts["resolv"].splitlines():
+        if line.startswith("search "):
+            search_domains += [domain for domain in line.split()[1:] if domain != "."]
+    if not search_domains:
+        return []
+    return [f"pods search names in {' '.join(search_domains)}, too: a wildcard there answers for Services"]
+
+
+def firewall_faults(facts: Mapping[str, str], condition: Mapping[str, str]) -> list[str]:
+    faults = []
+    if condition.get("reason") == "FirewallDropsTraffic":
+        faults.append(f"Error: {condition['message']}")
     if "firewalld" in facts["tables"]:
-        firewall.append("firewalld is active: let the ports between nodes pass (docs/distributions.md)")
+        faults.append("firewalld is active: let the ports between nodes pass (docs/distributions.md)")
     if facts["input"].strip() == "-P INPUT DROP":
-        firewall.append("iptables drops what comes in by default: let the ports between nodes pass (docs/distributions.md)")
-    open_ports = re.search(r"(?<!\d)(6081|4789)\b", facts["tunnels"])  # a socket, or a port such as genev_sys_6081
-    tunnels = [] if open_ports else ["the tunnels' port is not open: with more than one node, see whether ovs-ovn is healthy"]
-    titles = ("cni configuration", "system ipv4 config", "checksum value", "dns config", "firewall config", "geneve 6081 connection")
-    return dict(zip(titles, (cni, system, checksums, dns, firewall, tunnels)))
+        faults.append("iptables drops what comes in by default: let the ports between nodes pass (docs/distributions.md)")
+    return faults
+
+
+def tunnel_faults(facts: Mapping[str, str]) -> list[str]:
+    if re.search(r"(?<!\d)(6081|4789)\b", facts["tunnels"]):  # a socket, or a port such as genev_sys_6081
+        return []
+    return ["the tunnels' port is not open: with more than one node, see whether ovs-ovn is healthy"]
 
 
 def configuration_faults(facts: Mapping[str, str]) -> list[str]:

@@ -77,23 +77,13 @@ def send_packets(cluster: Cluster, findings: Findings, node: str, subnet: Mappin
     They go to *targets*; without these to the other pods and, if no *subnet* is given, to nodes, Services and DNS. Raises ``CommandError``.
     """
     nodes = {each["metadata"]["name"]: each for each in cluster.objects("nodes")}
-    agents = sorted((pod for pod in cluster.pods_of("kube-ovn-cni") if pod.node in nodes), key=lambda pod: (pod.node != node, pod.node))
-    if len(agents) > MOST_NODES:
-        print(f"Packets are sent on {MOST_NODES} of {len(agents)} nodes; `diagnose node NODE` chooses one.")
-    chosen = []
-    for pod, agent in ask_each(agents[:MOST_NODES], lambda pod: cluster.first_responding([pod])):
-        if agent:
-            chosen.append(pod.node)
-        else:
-            findings.add(pod.node, "does not answer the API server, so no packets are sent there")
+    chosen = responding_nodes(cluster, findings, nodes, node)
     if not chosen or (node and node not in chosen):
         return
-    namespace = next(iter(subnet.get("spec", {}).get("namespaces") or ()), cluster.namespace)
-    annotations = {"ovn.kubernetes.io/logical_switch": subnet["metadata"]["name"]} if subnet else {}
-    command = ("python3", "-c", ECHO_SERVER, str(ECHO_PORT))
-    tasks = {f"on-{number}": Task(name, command, annotations=annotations) for number, name in enumerate(chosen)}
-    ports = [{"name": "echo", "protocol": "TCP", "port": ECHO_PORT}]
-    spec = {"type": "NodePort", "ports": ports}
+    namespaces = subnet.get("spec", {}).get("namespaces") or ()
+    namespace = next(iter(namespaces), cluster.namespace)
+    tasks = echo_servers(chosen, subnet)
+    spec = {"type": "NodePort", "ports": [{"name": "echo", "protocol": "TCP", "port": ECHO_PORT}]}
 
     def absent(node: str, fault: str) -> None:
         findings.add(f"a pod on {node}", f"does not run: {fault}")
@@ -103,14 +93,41 @@ def send_packets(cluster: Cluster, findings: Findings, node: str, subnet: Mappin
         if not targets and not subnet:
             meanings.update(service_targets(cluster, nodes, chosen, service))
         senders = [pod for pod in pods.values() if node in ("", pod.node)]
-        for pod, printed in ask_each(senders, lambda pod: cluster.exec(pod, "python3", "-c", CLIENT, *meanings)):
-            print(f"#### packets from a pod on {pod.node}:")
-            if isinstance(printed, CommandError):
-                findings.add(f"a pod on {pod.node}", f"cannot send: {printed}")
-                continue
-            for line in printed.splitlines():
-                target, _, fault = line.partition("\t")
-                findings.add(meanings[target], f"does not answer a pod on {pod.node}: {fault}" if fault else "", "ok")
+        probe_targets(cluster, findings, senders, meanings)
+
+
+def responding_nodes(cluster: Cluster, findings: Findings, nodes: Mapping[str, Any], preferred: str) -> list[str]:
+    """Returns up to ``MOST_NODES`` of *nodes* whose agents run a command, *preferred* first. Adds a finding for each that does not."""
+    agents = [pod for pod in cluster.pods_of("kube-ovn-cni") if pod.node in nodes]
+    agents.sort(key=lambda pod: (pod.node != preferred, pod.node))
+    if len(agents) > MOST_NODES:
+        print(f"Packets are sent on {MOST_NODES} of {len(agents)} nodes; `diagnose node NODE` chooses one.")
+    responding = []
+    for pod, agent in ask_each(agents[:MOST_NODES], lambda pod: cluster.first_responding([pod])):
+        if agent:
+            responding.append(pod.node)
+        else:
+            findings.add(pod.node, "does not answer the API server, so no packets are sent there")
+    return responding
+
+
+def echo_servers(nodes: Iterable[str], subnet: Mapping[str, Any]) -> dict[str, Task]:
+    """Returns the task of an echo server for each of *nodes*; in *subnet*, if it is not empty."""
+    annotations = {"ovn.kubernetes.io/logical_switch": subnet["metadata"]["name"]} if subnet else {}
+    command = ("python3", "-c", ECHO_SERVER, str(ECHO_PORT))
+    return {f"on-{number}": Task(node, command, annotations=annotations) for number, node in enumerate(nodes)}
+
+
+def probe_targets(cluster: Cluster, findings: Findings, senders: Iterable[Pod], meanings: Mapping[str, str]) -> None:
+    """Sends from each of *senders* to each target in *meanings*, and adds the outcomes to *findings*."""
+    for pod, printed in ask_each(senders, lambda pod: cluster.exec(pod, "python3", "-c", CLIENT, *meanings)):
+        print(f"#### packets from a pod on {pod.node}:")
+        if isinstance(printed, CommandError):
+            findings.add(f"a pod on {pod.node}", f"cannot send: {printed}")
+            continue
+        for line in printed.splitlines():
+            target, _, fault = line.partition("\t")
+            findings.add(meanings[target], f"does not answer a pod on {pod.node}: {fault}" if fault else "", "ok")
 
 
 def pod_targets(pods: Iterable[Pod]) -> dict[str, str]:
