@@ -428,39 +428,60 @@ class Client:
 
 
 def _no_answer(url: str, error: Exception, *, begun: bool = False) -> ApiError:
-    """The error for a request to *url* that was not answered, or only in part (*begun*)."""
-    server, reason = urlsplit(url).netloc, "Unreachable"
-    nobody = isinstance(error, OSError) and not isinstance(error, TimeoutError | PermissionError)
-    if not begun and (nobody or isinstance(error, aiohttp.ServerDisconnectedError | aiohttp.ConnectionTimeoutError)):
-        reason = NO_SERVER
+    """Returns the error for a request to *url* that was not answered, or only in part (*begun*)."""
+    server = urlsplit(url).netloc
+    reason = NO_SERVER if not begun and _is_server_absent(error) else "Unreachable"
     # aiohttp wraps what the system says
     cause = getattr(error, "certificate_error", None) or getattr(error, "os_error", None) or error
-    match error:
-        case _ if type(error).__module__.startswith("aiohttp_socks"):
-            message = f"the SOCKS proxy on the way to {server} does not lead there: {error}"
-        case aiohttp.ClientProxyConnectionError():
-            message = f"the proxy on the way to {server} cannot be reached: {error.os_error.strerror or error}"
-        case aiohttp.ClientHttpProxyError():
-            message = f"the proxy on the way to {server} answers {error.status} {error.message}".rstrip()
-        case _ if isinstance(cause, socket.gaierror):
-            message = f"{urlsplit(url).hostname}: no address is known for this name: {cause.strerror or cause}"
-        case _ if problem := validity_problem(cause):
-            message = f"the certificate of {server} {problem}"
-        case _ if isinstance(cause, ssl.SSLCertVerificationError | ssl.CertificateError):
-            why = getattr(cause, "verify_message", "") or cause
-            message = f"the certificate of {server} is not accepted: {why}; does the certificate authority belong to this cluster?"
-        case _ if isinstance(cause, ssl.SSLError):
-            message = f"{server} does not speak TLS as expected: {cause.strerror or cause}"
-        case _ if isinstance(cause, ConnectionRefusedError):
-            message, reason = f"{server} refuses connections", "Refused"
-        case aiohttp.ServerDisconnectedError():
-            message = f"{server} closed the connection without an answer"
-        case aiohttp.ClientPayloadError():
-            message = f"{server} broke off in the middle of its answer"
-        case TimeoutError():
-            message = f"{server} does not answer in time"
-            if urlsplit(url).hostname == os.environ.get("KUBERNETES_SERVICE_HOST"):
-                message += "; does kube-proxy run on this node?"  # it leads from there to the API server
-        case _:
-            message = f"{type(error).__name__}: {error}".rstrip(": ")
-    return ApiError(0, reason, message)
+    if message := _proxy_problem(server, error):
+        return ApiError(0, reason, message)
+    if isinstance(cause, socket.gaierror):
+        return ApiError(0, reason, f"{urlsplit(url).hostname}: no address is known for this name: {cause.strerror or cause}")
+    if message := _tls_problem(server, cause):
+        return ApiError(0, reason, message)
+    if isinstance(cause, ConnectionRefusedError):
+        return ApiError(0, "Refused", f"{server} refuses connections")
+    return ApiError(0, reason, _connection_problem(url, error))
+
+
+def _is_server_absent(error: Exception) -> bool:
+    if isinstance(error, aiohttp.ServerDisconnectedError | aiohttp.ConnectionTimeoutError):
+        return True
+    return isinstance(error, OSError) and not isinstance(error, TimeoutError | PermissionError)
+
+
+def _proxy_problem(server: str, error: Exception) -> str:
+    """Describes *error* if it is that of a proxy; else returns an empty string."""
+    if type(error).__module__.startswith("aiohttp_socks"):
+        return f"the SOCKS proxy on the way to {server} does not lead there: {error}"
+    if isinstance(error, aiohttp.ClientProxyConnectionError):
+        return f"the proxy on the way to {server} cannot be reached: {error.os_error.strerror or error}"
+    if isinstance(error, aiohttp.ClientHttpProxyError):
+        return f"the proxy on the way to {server} answers {error.status} {error.message}".rstrip()
+    return ""
+
+
+def _tls_problem(server: str, cause: BaseException) -> str:
+    """Describes *cause* if it is an error of TLS; else returns an empty string."""
+    if problem := validity_problem(cause):
+        return f"the certificate of {server} {problem}"
+    if isinstance(cause, ssl.SSLCertVerificationError | ssl.CertificateError):
+        why = getattr(cause, "verify_message", "") or cause
+        return f"the certificate of {server} is not accepted: {why}; does the certificate authority belong to this cluster?"
+    if isinstance(cause, ssl.SSLError):
+        return f"{server} does not speak TLS as expected: {cause.strerror or cause}"
+    return ""
+
+
+def _connection_problem(url: str, error: Exception) -> str:
+    server = urlsplit(url).netloc
+    if isinstance(error, aiohttp.ServerDisconnectedError):
+        return f"{server} closed the connection without an answer"
+    if isinstance(error, aiohttp.ClientPayloadError):
+        return f"{server} broke off in the middle of its answer"
+    if isinstance(error, TimeoutError):
+        message = f"{server} does not answer in time"
+        if urlsplit(url).hostname == os.environ.get("KUBERNETES_SERVICE_HOST"):
+            message += "; does kube-proxy run on this node?"  # it leads from there to the API server
+        return message
+    return f"{type(error).__name__}: {error}".rstrip(": ")

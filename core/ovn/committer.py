@@ -98,30 +98,56 @@ async def _commit_all(session: Transactor, units: Sequence[Unit]) -> list[UnitRe
 
 
 async def _commit(session: Transactor, jobs: list[_Operations], units: Sequence[Unit], results: dict[int, UnitResult]) -> None:
+    """Sends *jobs* until each has its entry in *results*. After a refusal, those that are not at fault are sent again."""
     while jobs:
-        # inserts first: a change of a row that does not exist yet has no effect, and is no error
-        ordered = sorted(((op, job) for job in jobs for op in job.operations), key=lambda pair: pair[0]["op"] != "insert")
-        answer = await session.transact([operation for operation, _ in ordered])
-        if answer.status is Status.ERROR and len(jobs) > 1 and any(units[job.position].depends_on_others for job in jobs):
+        transaction = _transaction(jobs)
+        answer = await session.transact([operation for operation, _ in transaction])
+        if answer.status is not Status.ERROR:
+            _record_results(jobs, transaction, answer, units, results)
+            return
+        if len(jobs) > 1 and any(units[job.position].depends_on_others for job in jobs):
             jobs = _without_dependent(jobs, units, results)
             continue
-        if answer.status is Status.ERROR and len(jobs) > 1 and answer.index is None:
+        if len(jobs) > 1 and answer.index is None:
             # refused at the commit (a duplicate name, a dangling reference): the server does not say which operation is at fault
-            half, order = len(jobs) // 2, _inserts_first(units)
-            jobs = sorted(jobs, key=lambda job: order[job.position])
-            await _commit(session, jobs[:half], units, results)
-            await _commit(session, jobs[half:], units, results)
+            await _commit_halves(session, jobs, units, results)
             return
-        concerned = jobs
-        if answer.status is Status.ERROR:
-            concerned = [jobs[0] if answer.index is None else ordered[answer.index][1]]
-        missed = {job.position for (op, job), result in zip(ordered, answer.results, strict=False) if _found_nothing(op, result)}
-        for job in concerned:
-            status, reason = _COMMIT_STATUS[answer.status], answer.error
-            if job.position in missed:
-                status, reason = CommitStatus.AGAIN, "a row that it changes is gone"
-            results[job.position] = UnitResult(units[job.position], status, reason)
-        jobs = [job for job in jobs if job not in concerned] if concerned is not jobs else []
+        at_fault = jobs[0] if answer.index is None else transaction[answer.index][1]
+        _record_results([at_fault], transaction, answer, units, results)
+        jobs = [job for job in jobs if job is not at_fault]
+
+
+def _transaction(jobs: list[_Operations]) -> list[tuple[dict[str, Any], _Operations]]:
+    """Returns the operations of *jobs* in the order in which they are sent, each with its job."""
+    operations = [(operation, job) for job in jobs for operation in job.operations]
+    # inserts first: a change of a row that does not exist yet has no effect, and is no error
+    operations.sort(key=lambda pair: pair[0]["op"] != "insert")
+    return operations
+
+
+async def _commit_halves(session: Transactor, jobs: list[_Operations], units: Sequence[Unit], results: dict[int, UnitResult]) -> None:
+    ranks = _inserts_first(units)
+    jobs = sorted(jobs, key=lambda job: ranks[job.position])
+    half = len(jobs) // 2
+    await _commit(session, jobs[:half], units, results)
+    await _commit(session, jobs[half:], units, results)
+
+
+def _record_results(
+    jobs: list[_Operations],
+    transaction: list[tuple[dict[str, Any], _Operations]],
+    answer: Answer,
+    units: Sequence[Unit],
+    results: dict[int, UnitResult],
+) -> None:
+    """Enters into *results* what the *answer* to *transaction* means for each of *jobs*."""
+    missed = {job.position for (op, job), result in zip(transaction, answer.results, strict=False) if _found_nothing(op, result)}
+    for job in jobs:
+        unit = units[job.position]
+        if job.position in missed:
+            results[job.position] = UnitResult(unit, CommitStatus.AGAIN, "a row that it changes is gone")
+        else:
+            results[job.position] = UnitResult(unit, _COMMIT_STATUS[answer.status], answer.error)
 
 
 def _without_dependent(jobs: list[_Operations], units: Sequence[Unit], results: dict[int, UnitResult]) -> list[_Operations]:

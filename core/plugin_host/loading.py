@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import collections
-from collections.abc import Mapping
+from collections.abc import Collection, Iterable, Iterator, Mapping
 from importlib.metadata import EntryPoint, entry_points
 from typing import Any
 
@@ -24,31 +24,25 @@ from ovnloom.core.plugin_host.plugins import (
 
 
 def load(group: str, config: Config) -> PluginSet:
-    """The plugins that *config* enables, of entry point group *group*. Raises ``ConfigError`` with every problem at once.
+    """Loads the plugins that *config* enables, of entry point group *group*. Raises ``ConfigError`` with every problem at once.
 
     A plugin of the controller without a node side is no problem for the agent, and the other way round:
     its name must be known in one of the two groups.
     """
     sections = config.sections()
     installed = entry_points()  # reads the metadata of every distribution, so once for both
-    known = {g: packages.first_of_each_name(installed.select(group=g)) for g in (CONTROLLER, AGENT)}
-    everywhere = {**known[CONTROLLER], **known[AGENT]}
-    problems = [f"plugins: {name} is not installed; {nearest(name, everywhere)}" for name in sections if name not in everywhere]
-    problems += [f"traceHooks: {name} is not enabled; {nearest(name, sections)}" for name in config.trace_hooks if name not in sections]
-    wanted = [name for name in sections if name in known[group]]
-    problems += [message for name in wanted if (distribution := known[group][name].dist) for message in packages.unmet(distribution)]
+    entries_by_group = {side: packages.first_of_each_name(installed.select(group=side)) for side in (CONTROLLER, AGENT)}
+    entries = entries_by_group[group]
+    wanted = [name for name in sections if name in entries]
+    problems = list(_unknown_names(sections, config.trace_hooks, entries_by_group[CONTROLLER] | entries_by_group[AGENT]))
+    problems += _unmet_requirements(entries[name] for name in wanted)
     if group == CONTROLLER:  # only the controller refuses; agents use the first of the two
-        problems += [
-            f"plugins: {entry.name} is the name of two plugins, {known[group][entry.name].value} and {entry.value}: "
-            "remove a package, or rename your plugin"
-            for entry in installed.select(group=group)
-            if entry.name in wanted and entry != known[group][entry.name]
-        ]
+        problems += _shadowed_entries(installed.select(group=group), entries, wanted)
 
     def broken(_manager: object, entry: EntryPoint, error: BaseException) -> None:
         problems.append(_not_imported(entry, error))
 
-    NamedExtensionManager.ENTRY_POINT_CACHE[group] = list(known[group].values())  # its own list may be old, and of two it takes the last
+    NamedExtensionManager.ENTRY_POINT_CACHE[group] = list(entries.values())  # its own list may be old, and of two it takes the last
     manager = NamedExtensionManager(group, wanted, name_order=True, on_load_failure_callback=broken, on_missing_entrypoints_callback=None)
     plugins = []
     earlier: set[str] = set()
@@ -57,21 +51,54 @@ def load(group: str, config: Config) -> PluginSet:
             plugins.append(_instantiate(extension.name, extension.plugin, sections[extension.name], config.cluster))
         except ConfigError as error:
             problems += error.problems
-        requires = getattr(extension.plugin, "requires", ())
-        problems += requires_problems(extension.name, requires) or [
-            f"plugins: {extension.name} needs {other}; list {other} before it" for other in requires if other not in earlier
-        ]
+        problems += _order_problems(extension.name, getattr(extension.plugin, "requires", ()), earlier)
         earlier.add(extension.name)
-    names = collections.Counter(plugin.name for plugin in plugins)
-    problems += [f"plugins: {name} is what two plugins call themselves: one needs another name" for name in names if names[name] > 1]
+    problems += _duplicate_names(plugins)
     if not problems:
         try:
-            enabled = PluginSet(plugins, ControllerHooks if group == CONTROLLER else AgentHooks, installed=known[group])
+            enabled = PluginSet(plugins, ControllerHooks if group == CONTROLLER else AgentHooks, installed=entries)
             enabled.trace_calls(config.trace_hooks)
             return enabled
         except pluggy.PluginValidationError as error:
             problems.append(f"plugins: {error}")
     raise ConfigError(problems)
+
+
+def _unknown_names(enabled: Collection[str], traced: Iterable[str], installed: Collection[str]) -> Iterator[str]:
+    for name in enabled:
+        if name not in installed:
+            yield f"plugins: {name} is not installed; {nearest(name, installed)}"
+    for name in traced:
+        if name not in enabled:
+            yield f"traceHooks: {name} is not enabled; {nearest(name, enabled)}"
+
+
+def _unmet_requirements(entries: Iterable[EntryPoint]) -> Iterator[str]:
+    for entry in entries:
+        if entry.dist:
+            yield from packages.unmet(entry.dist)
+
+
+def _shadowed_entries(installed: Iterable[EntryPoint], first_by_name: Mapping[str, EntryPoint], wanted: Collection[str]) -> Iterator[str]:
+    """Yields a problem for each entry point that has the name of a *wanted* plugin, and is not the first of that name."""
+    for entry in installed:
+        if entry.name in wanted and entry != first_by_name[entry.name]:
+            yield (
+                f"plugins: {entry.name} is the name of two plugins, {first_by_name[entry.name].value} and {entry.value}: "
+                "remove a package, or rename your plugin"
+            )
+
+
+def _order_problems(name: str, requires: Iterable[str], earlier: Collection[str]) -> list[str]:
+    """Checks that all that the plugin *name* requires is listed before it."""
+    if problems := requires_problems(name, requires):
+        return problems
+    return [f"plugins: {name} needs {other}; list {other} before it" for other in requires if other not in earlier]
+
+
+def _duplicate_names(plugins: Iterable[Plugin]) -> list[str]:
+    counts = collections.Counter(plugin.name for plugin in plugins)
+    return [f"plugins: {name} is what two plugins call themselves: one needs another name" for name, count in counts.items() if count > 1]
 
 
 def load_alone(name: str, config: Config) -> PluginSet:
