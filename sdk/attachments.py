@@ -122,40 +122,58 @@ def _was_given(pod: Pod, provider: str, view: View) -> bool:
 
 
 def _selected_attachments(pod: Pod, view: View) -> Attachments:
+    """Returns the networks that the Multus annotations of *pod* select."""
     annotations = pod.metadata.annotations
     if NETWORKS not in annotations and DEFAULT_NETWORK not in annotations:  # the usual case
         return _ONLY_DEFAULT
-    parsed = selections_of(pod.metadata)
-    replacing_default, additional = (selections for selections, _ in parsed)
-    problems = [message for _, messages in parsed for message in messages]
-    unreadable = any(messages and not selections for selections, messages in parsed)
-    recorded = recorded_providers(annotations) if unreadable else ()  # the pod keeps the networks that it has
-    by_provider = {} if replacing_default or (recorded and DEFAULT_PROVIDER not in recorded) else {DEFAULT_PROVIDER: Attachment()}
-    times_named = Counter(str(selection) for selection in (*replacing_default[:1], *additional))
-    for number, selection in enumerate((*replacing_default[:1], *additional), start=0 if replacing_default else 1):
-        several = number > 0 and times_named[str(selection)] > 1
-        if number and not selection.interface and (several or _has_addresses_as(f"net{number}", selection, annotations)):
-            selection = replace(selection, interface=f"net{number}")  # as Multus calls it
-        try:
-            network = _subnet_provider(selection, pod, view)
-        except Invalid as invalid:
-            problems.append(str(invalid))
-            continue
-        if network is None:
-            continue
-        provider = network
-        if selection.interface:
-            provider = _provider_of_interface(network, selection.interface, pod, view, several=several, first=network not in by_provider)
-        if provider in by_provider or in_ovn(provider) != in_ovn(network):
-            problems.append(
-                f"annotation {NETWORKS}: the name {selection.interface} of an interface in {selection} is taken; choose another"
-            )
-        else:
-            by_provider[provider] = Attachment(provider, network, selection)
+    (replacing_default, default_problems), (additional, additional_problems) = selections_of(pod.metadata)
+    problems = [*default_problems, *additional_problems]
+    is_unreadable = (default_problems and not replacing_default) or (additional_problems and not additional)
+    recorded = recorded_providers(annotations) if is_unreadable else ()  # the pod keeps the networks that it has
+    by_provider: dict[str, Attachment] = {}
+    if not replacing_default and (not recorded or DEFAULT_PROVIDER in recorded):
+        by_provider[DEFAULT_PROVIDER] = Attachment()
+    for selection, several in _with_interface_names(replacing_default, additional, annotations):
+        problems += _add_attachment(by_provider, selection, pod, view, several=several)
     for provider in recorded:
         if provider != DEFAULT_PROVIDER:
             by_provider.setdefault(provider, _recorded_attachment(provider))
     return Attachments(tuple(by_provider.values()), problems)
+
+
+def _with_interface_names(
+    replacing_default: Sequence[Selection], additional: Sequence[Selection], annotations: Mapping[str, str]
+) -> Iterator[tuple[Selection, bool]]:
+    """Yields each selection, and whether it is a secondary interface in a network in which the pod has several.
+
+    An unnamed interface gets its name where its provider depends on that.
+    """
+    times_named = Counter(str(selection) for selection in (*replacing_default[:1], *additional))
+    if replacing_default:
+        yield replacing_default[0], False
+    for number, selection in enumerate(additional, start=1):
+        several = times_named[str(selection)] > 1
+        interface = f"net{number}"  # as Multus calls it
+        if not selection.interface and (several or _has_addresses_as(interface, selection, annotations)):
+            selection = replace(selection, interface=interface)
+        yield selection, several
+
+
+def _add_attachment(by_provider: dict[str, Attachment], selection: Selection, pod: Pod, view: View, *, several: bool) -> list[str]:
+    """Adds the attachment for *selection* to *by_provider*, if ovnloom serves its network. Returns the problems that prevent it."""
+    try:
+        network = _subnet_provider(selection, pod, view)
+    except Invalid as invalid:
+        return [str(invalid)]
+    if network is None:
+        return []
+    provider = network
+    if selection.interface:
+        provider = _provider_of_interface(network, selection.interface, pod, view, several=several, first=network not in by_provider)
+    if provider in by_provider or in_ovn(provider) != in_ovn(network):
+        return [f"annotation {NETWORKS}: the name {selection.interface} of an interface in {selection} is taken; choose another"]
+    by_provider[provider] = Attachment(provider, network, selection)
+    return []
 
 
 def _has_addresses_as(interface: str, selection: Selection, annotations: Mapping[str, str]) -> bool:

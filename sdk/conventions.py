@@ -155,33 +155,69 @@ def example_gives_the_rows(plugin: Installed) -> Faults:
     A line of Rows is ``- `Table` `natural key`: what it is for``. That may be a row of another plugin which this one adds something to. A
     plugin that does neither says ``None.``
     """
-    if plugin.part("Rows").strip() == "None.":
-        rows = plugin.cluster(*plugin.example).database.replica.owned()
-        if found := sorted({row.table for row in rows if row.owner_tag.startswith(f"{plugin.name}/")}):
-            yield f"the section Rows says None., but the plugin makes rows of {', '.join(found)}"
+    section = plugin.part("Rows")
+    if section.strip() == "None.":
+        tables = _owned_tables(plugin.cluster(*plugin.example), plugin.name)
+        if tables:
+            yield f"the section Rows says None., but the plugin makes rows of {', '.join(sorted(tables))}"
         return
-    lines = [line.split("`") for line in plugin.part("Rows").splitlines() if line.startswith("- ")]
-    if not lines or any(len(line) < 5 or line[2] != " " for line in lines):
+    listed = _listed_rows(section)
+    if not listed:
         yield "the section Rows needs a line for each kind of row: - `Table` `natural key`: what it is for"
         return
     if not plugin.example:
         yield "the section Example has no object of Kubernetes in a yaml block"
         return
     cluster = plugin.cluster(*plugin.example)
-    yield from (f"the example is not valid: {failure.message}" for failure in cluster.failures)
-    owned = {row.table: set[str]() for row in cluster.database.replica.owned() if row.owner_tag.startswith(f"{plugin.name}/")}
-    store = cluster.engine.store
-    told = [one for obj in store.objects() for one in store.contributions(obj).get(plugin.name, ())]
-    extended = {one.target for one in told if isinstance(one, MapEntries | SetElement)}
-    for _, table, _, key, *_ in lines:
-        if key not in cluster.rows(table):
-            yield f"there is no {table} `{key}`; there are {', '.join(f'`{one}`' for one in sorted(cluster.rows(table))) or 'none'}"
-        elif RowKey(table, key) in extended:
+    for failure in cluster.failures:
+        yield f"the example is not valid: {failure.message}"
+    yield from _listed_row_faults(cluster, plugin.name, listed)
+    unlisted = _owned_tables(cluster, plugin.name) - {row.table for row in listed}
+    if unlisted:
+        yield f"the section Rows lists no row of {', '.join(sorted(unlisted))}"
+
+
+def _listed_rows(section: str) -> list[RowKey]:
+    """Returns the rows that the section Rows lists; none if one of its lines is malformed."""
+    rows = []
+    for line in section.splitlines():
+        if not line.startswith("- "):
             continue
-        elif (owner := _owner(cluster, table, key)) is not None and not owner.startswith(f"{plugin.name}/"):
-            yield f"{table} `{key}` is a row of {owner or 'nobody'}"
-    if unlisted := sorted(owned.keys() - {line[1] for line in lines}):
-        yield f"the section Rows lists no row of {', '.join(unlisted)}"
+        match line.split("`"):
+            case [_, table, " ", key, _, *_]:
+                rows.append(RowKey(table, key))
+            case _:
+                return []
+    return rows
+
+
+def _owned_tables(cluster: FakeCluster, plugin_name: str) -> set[str]:
+    return {row.table for row in cluster.database.replica.owned() if row.owner_tag.startswith(f"{plugin_name}/")}
+
+
+def _listed_row_faults(cluster: FakeCluster, plugin_name: str, listed: Iterable[RowKey]) -> Faults:
+    """Checks that each of the *listed* rows exists, and that the plugin owns it or adds something to it."""
+    extended = _extended_rows(cluster, plugin_name)
+    for table, key in listed:
+        rows = cluster.rows(table)
+        if key not in rows:
+            existing = ", ".join(f"`{other}`" for other in sorted(rows))
+            yield f"there is no {table} `{key}`; there are {existing or 'none'}"
+        elif RowKey(table, key) not in extended:
+            owner = _owner(cluster, table, key)
+            if owner is not None and not owner.startswith(f"{plugin_name}/"):
+                yield f"{table} `{key}` is a row of {owner or 'nobody'}"
+
+
+def _extended_rows(cluster: FakeCluster, plugin_name: str) -> set[RowKey]:
+    """Returns the rows to whose maps or sets the plugin adds something."""
+    store = cluster.engine.store
+    extended = set()
+    for obj in store.objects():
+        for contribution in store.contributions(obj).get(plugin_name, ()):
+            if isinstance(contribution, MapEntries | SetElement):
+                extended.add(contribution.target)
+    return extended
 
 
 def _owner(cluster: FakeCluster, table: str, key: str) -> str | None:
@@ -267,21 +303,43 @@ def crds_have_the_fields(plugin: Installed) -> Faults:
     """
     if plugin.controller is None:
         return
-    others = [one for one in plugin.enabled() if one.name != plugin.name]
-    known = {kind.resource for outcome in plugins.PluginSet(others).fan_out("resource_kinds") for kind in outcome.result or ()}
-    own = next(iter(plugins.PluginSet([plugin.enabled()[-1]]).fan_out("resource_kinds")), None)
-    folder = files(plugin.package) / "crds"
-    crds = {}
-    for file in folder.iterdir() if folder.is_dir() else ():
-        for crd in yaml.safe_load_all(file.read_text()) if file.name.endswith(".yaml") else ():
-            crds[crd["metadata"]["name"]] = crd["spec"]
-    for kind in (own.result if own else None) or ():
+    others = [other for other in plugin.enabled() if other.name != plugin.name]
+    resources_of_others = {kind.resource for kind in _resource_kinds(others)}
+    own_kinds = _resource_kinds([plugin.enabled()[-1]])
+    crds = _crds_in_files(plugin.package)
+    for kind in own_kinds:
         if kind.crd:  # it follows from the class
             continue
         if kind.resource in crds:
-            yield from (f"crds: {kind.resource}: {fault}" for fault in _crd_faults(crds[kind.resource], kind))
-        elif kind.resource not in known and "." in kind.group and not kind.group.endswith(".k8s.io") and not kind.optional:
+            for fault in _crd_faults(crds[kind.resource], kind):
+                yield f"crds: {kind.resource}: {fault}"
+        elif kind.resource not in resources_of_others and _needs_crd(kind):
             yield f"crds: nobody defines {kind.resource}; give its Kind crd=Crd()"
+
+
+def _resource_kinds(enabled: Sequence[plugins.Plugin]) -> list[Kind[Any]]:
+    kinds: list[Kind[Any]] = []
+    for outcome in plugins.PluginSet(enabled).fan_out("resource_kinds"):
+        kinds += outcome.result or ()
+    return kinds
+
+
+def _crds_in_files(package: str) -> dict[str, Mapping[str, Any]]:
+    """Returns the ``spec`` of each CRD in the folder ``crds`` of *package*, by its name."""
+    folder = files(package) / "crds"
+    if not folder.is_dir():
+        return {}
+    specs = {}
+    for file in folder.iterdir():
+        if file.name.endswith(".yaml"):
+            for crd in yaml.safe_load_all(file.read_text()):
+                specs[crd["metadata"]["name"]] = crd["spec"]
+    return specs
+
+
+def _needs_crd(kind: Kind[Any]) -> bool:
+    is_of_kubernetes = "." not in kind.group or kind.group.endswith(".k8s.io")
+    return not is_of_kubernetes and not kind.optional
 
 
 def _crd_faults(crd: Mapping[str, Any], kind: Kind[Any]) -> Faults:
