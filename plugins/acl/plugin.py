@@ -218,20 +218,37 @@ class AclPlugin(Plugin):
                 yield from own_node.subnet_acls(subnet, view)
 
     def _subnet_rows(self, obj: Subnet, view: View) -> Iterable[Contribution]:
-        name, spec = obj.metadata.name, obj.spec
-        if (spec.private or spec.acls) and (subnet := view.applied_subnet(name)):
-            nodes = view.applied_subnet(self.cluster.node_switch) if spec.private else None
-            yield from switch_rows.switch_rows(subnet, view.subnet_ports(subnet)[1], nodes.spec.cidr_block if nodes else "", view)
-        in_custom_vpc = spec.vpc not in ("", self.cluster.router) and in_ovn(spec.provider)
+        name = obj.metadata.name
+        has_own_acls = obj.spec.private or obj.spec.acls
+        if has_own_acls:
+            yield from self._own_acls(obj, view)
         enforced = [kind for kind in self._enforced_kinds if view.exists(kind)]
-        if in_custom_vpc and enforced and view.applied_subnet(name):
+        if enforced and self._is_in_custom_vpc(obj) and view.applied_subnet(name):
             yield switch_rows.hairpin_acl(name)
-        has_pods = in_ovn(spec.provider) and name != self.cluster.node_switch
-        if enforced and has_pods and spec.enable_lb is False and obj.on_router and not in_custom_vpc:
+        policies_apply = bool(enforced) and self._is_for_pods(obj)
+        if policies_apply and self._is_served_by_kube_proxy(obj):
             view.warn(WITHOUT_BALANCING, "ServedInPart")
-        if (spec.private or spec.acls or (enforced and has_pods)) and view.applied_subnet(name):
-            has_baseline = any(kind in (BANPS, CNPS, SECURITY_GROUPS) for kind in enforced)
-            yield from switch_rows.keep_blocked(obj, admin_rows.BASELINE_TIER if has_baseline else switch_rows.TIER)
+        if (has_own_acls or policies_apply) and view.applied_subnet(name):
+            yield from switch_rows.keep_blocked(obj, _last_tier(enforced))
+
+    def _own_acls(self, obj: Subnet, view: View) -> Iterable[Contribution]:
+        """Yields the rows for ``spec.private`` and ``spec.acls``."""
+        subnet = view.applied_subnet(obj.metadata.name)
+        if subnet is None:
+            return
+        join = view.applied_subnet(self.cluster.node_switch) if obj.spec.private else None
+        join_cidr = join.spec.cidr_block if join else ""
+        _, switch_port = view.subnet_ports(subnet)
+        yield from switch_rows.switch_rows(subnet, switch_port, join_cidr, view)
+
+    def _is_in_custom_vpc(self, subnet: Subnet) -> bool:
+        return subnet.spec.vpc not in ("", self.cluster.router) and in_ovn(subnet.spec.provider)
+
+    def _is_for_pods(self, subnet: Subnet) -> bool:
+        return in_ovn(subnet.spec.provider) and subnet.metadata.name != self.cluster.node_switch
+
+    def _is_served_by_kube_proxy(self, subnet: Subnet) -> bool:
+        return subnet.spec.enable_lb is False and subnet.on_router and not self._is_in_custom_vpc(subnet)
 
     def _policy_rows(self, policy: NetworkPolicy, view: View) -> Iterable[Contribution]:
         lax = policy.lax(self.config.enforcement == "lax")
@@ -262,6 +279,12 @@ class AclPlugin(Plugin):
             if isinstance(contribution, ManagedObject) and (resolver := view.get(RESOLVERS, contribution.key.name)):
                 contributions += admin_rows.resolver_rows(resolver)
         return PolicySummary(contributions, members)
+
+
+def _last_tier(enforced: Iterable[Kind[Any]]) -> int:
+    """Returns the last tier in which policies of the *enforced* kinds have ACLs."""
+    has_baseline = any(kind in (BANPS, CNPS, SECURITY_GROUPS) for kind in enforced)
+    return admin_rows.BASELINE_TIER if has_baseline else switch_rows.TIER
 
 
 def request_sets(contributions: Iterable[Contribution]) -> None:

@@ -300,20 +300,39 @@ def pod_rows(pod: Pod, view: View, default_vpc: str) -> Iterator[Contribution]:
 
 
 def _attachment_rows(pod: Pod, lease: AddressLease, view: View, default_vpc: str) -> Iterator[Contribution]:
-    """What there is because of one attachment, that with *lease*. *pod* is as ``pod_in_network`` returns it."""
-    meta, annotation = pod.metadata, annotation_for(lease.provider, GROUPS_ANNOTATION)
-    asked = _asked(meta.annotations)
-    named = _groups(asked, meta.namespace, lease.subnet, view, default_vpc)
-    if not named and not asked:
+    """Yields the rows of one attachment, that with *lease*. *pod* is as ``pod_in_network`` returns it."""
+    asked = _asked(pod.metadata.annotations)
+    joined = _groups(asked, pod.metadata.namespace, lease.subnet, view, default_vpc)
+    if not joined and not asked:
         return
-    others = [name for name in asked if name not in named and view.get(SECURITY_GROUPS, name)]
-    for name in others:
+    not_joined = [name for name in asked if name not in joined]
+    _warn_of_groups_not_joined(pod, lease.provider, not_joined, view)
+    port = RowKey("Logical_Switch_Port", lease.port)
+    if joined:
+        associated = {f"associated_sg_{name}": "true" for name in joined}
+        yield MapEntries(port, "external_ids", {"security_groups": "/".join(joined), **associated})
+    yield SetElement(RowKey("Port_Group", DENY_ALL_GROUP), "ports", port)
+    if not view.exists(SECURITY_GROUPS):  # otherwise the Subnet has these rows
+        subnet = view.applied_subnet(lease.subnet)
+        if subnet:
+            yield from keep_blocked(subnet, FIRST_TIER + 1)
+    vpc = view.overlapping_vpc(lease.subnet) if joined else ""
+    for name in joined:
+        yield from _membership_rows(pod, lease, name, vpc, view)
+
+
+def _warn_of_groups_not_joined(pod: Pod, provider: str, names: Sequence[str], view: View) -> None:
+    """Tells the author of *pod* why it is in none of the groups *names*: each is for other Namespaces, or does not exist."""
+    meta = pod.metadata
+    annotation = annotation_for(provider, GROUPS_ANNOTATION)
+    forbidden = [name for name in names if view.get(SECURITY_GROUPS, name)]
+    for name in forbidden:
         view.warn(
             f"annotation {annotation}: SecurityGroup {name} is for other Namespaces, so it lets nothing through to or from pod "
             f"{meta.namespace}/{meta.name}; its owner can add {meta.namespace} to its annotation {ALLOWED_NAMESPACES}, or name another one",
             reason=NOT_ALLOWED,
         )
-    missing = [name for name in asked if name not in named and name not in others]
+    missing = [name for name in names if name not in forbidden]
     if missing and view.exists(SECURITY_GROUPS):
         view.require_fresh(SECURITY_GROUPS, pod)  # a group that was created just before the pod may not be known yet
     for name in missing:
@@ -322,30 +341,27 @@ def _attachment_rows(pod: Pod, lease: AddressLease, view: View, default_vpc: str
             f"{meta.namespace}/{meta.name}; create it, or name another one",
             reason="SecurityGroupNotFound",
         )
-    port = RowKey("Logical_Switch_Port", lease.port)
-    associated = {f"associated_sg_{name}": "true" for name in named}
-    if named:
-        yield MapEntries(port, "external_ids", {"security_groups": "/".join(named), **associated})
-    yield SetElement(RowKey("Port_Group", DENY_ALL_GROUP), "ports", port)
-    if not view.exists(SECURITY_GROUPS) and (subnet := view.applied_subnet(lease.subnet)):  # otherwise the Subnet has these rows
-        yield from keep_blocked(subnet, FIRST_TIER + 1)
-    vpc = view.overlapping_vpc(lease.subnet) if named else ""
-    for title in named:
-        whole = group_name(title)
-        name = part_name(whole, vpc)
-        if vpc:
-            yield MapEntries(RowKey("Port_Group", whole), "external_ids", {OF_VPC + vpc: name})
-            if not view.row_uuid(RowKey("Port_Group", name)) and (wrong := _first_problem(title, view)):
-                # the group keeps its last good state, in which it has no members in this Vpc
-                first = f"pod {meta.namespace}/{meta.name}, the first that names it in Vpc {vpc}"
-                view.warn(f"SecurityGroup {title} is not valid, so it lets nothing through to or from {first}: {wrong}")
-                continue
-        yield SetElement(RowKey("Port_Group", name), "ports", port)
-        for suffix, address in (("_v4", lease.v4), ("_v6", lease.v6)):
-            if address:
-                yield SetElement(RowKey("Address_Set", _associated(name, suffix)), "addresses", address)
-        for address in view.other_addresses(lease):
-            yield SetElement(RowKey("Address_Set", _others(name, "_v6" if ":" in address else "_v4")), "addresses", address)
+
+
+def _membership_rows(pod: Pod, lease: AddressLease, name: str, vpc: str, view: View) -> Iterator[Contribution]:
+    """Yields what puts the port and the addresses of *lease* into the SecurityGroup *name*. *vpc* is empty unless it overlaps another."""
+    whole_group = group_name(name)
+    port_group = part_name(whole_group, vpc)
+    if vpc:
+        yield MapEntries(RowKey("Port_Group", whole_group), "external_ids", {OF_VPC + vpc: port_group})
+        is_new = not view.row_uuid(RowKey("Port_Group", port_group))
+        problem = _first_problem(name, view) if is_new else ""
+        if problem:  # the group keeps its last good state, in which it has no members in this Vpc
+            first = f"pod {pod.metadata.namespace}/{pod.metadata.name}, the first that names it in Vpc {vpc}"
+            view.warn(f"SecurityGroup {name} is not valid, so it lets nothing through to or from {first}: {problem}")
+            return
+    yield SetElement(RowKey("Port_Group", port_group), "ports", RowKey("Logical_Switch_Port", lease.port))
+    for suffix, address in (("_v4", lease.v4), ("_v6", lease.v6)):
+        if address:
+            yield SetElement(RowKey("Address_Set", _associated(port_group, suffix)), "addresses", address)
+    for address in view.other_addresses(lease):
+        suffix = "_v6" if ":" in address else "_v4"
+        yield SetElement(RowKey("Address_Set", _others(port_group, suffix)), "addresses", address)
 
 
 def _first_problem(name: str, view: View) -> str:
