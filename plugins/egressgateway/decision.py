@@ -16,7 +16,7 @@ from msgspec.structs import replace
 from ovnloom.plugins.egressgateway import tenancy, validate
 from ovnloom.plugins.egressgateway.deployment import belongs_to, deployment_of, is_made_by_kube_ovn
 from ovnloom.plugins.egressgateway.frr import Frr, frr
-from ovnloom.plugins.egressgateway.model import BGP_CONFS, EVPN_CONFS, GATEWAYS, IP_POOLS, GatewaySpec, VpcEgressGateway
+from ovnloom.plugins.egressgateway.model import BGP_CONFS, EVPN_CONFS, GATEWAYS, IP_POOLS, GatewaySpec, Policy, VpcEgressGateway
 from ovnloom.sdk import (
     NAMESPACES,
     SUBNETS,
@@ -156,36 +156,57 @@ def _frr(setup: Setup, view: View) -> Frr:
 
 
 def _setup(gateway: VpcEgressGateway, view: View, cluster: ClusterConfig) -> Setup:
-    spec, namespace = gateway.spec, gateway.metadata.namespace
+    spec = gateway.spec
     vpc = spec.vpc or cluster.router
-    if why := why_no_pod_config(namespace, view, cluster):
+    if why := why_no_pod_config(gateway.metadata.namespace, view, cluster):
         raise Invalid(NotYet(why))
-    internal = _subnet("spec.internalSubnet", spec.internal_subnet or _default_subnet(gateway, vpc, view, cluster), gateway, view, cluster)
+    internal_name = spec.internal_subnet or _default_subnet(gateway, vpc, view, cluster)
+    internal = _subnet("spec.internalSubnet", internal_name, gateway, view, cluster)
     external = _subnet("spec.externalSubnet", spec.external_subnet, gateway, view, cluster)
-    inside, outside = internal.metadata.name, external.metadata.name
-    if inside == cluster.node_switch or not internal.routed_by_vpc or internal.spec.provider not in ("", DEFAULT_PROVIDER):
-        raise Invalid(
-            f"spec.internalSubnet: Subnet {inside} cannot be the primary network of Pods behind the router of Vpc {vpc}; name another"
-        )
-    if internal.spec.vpc != vpc:
-        raise Invalid(f"spec.internalSubnet: Subnet {inside} is in Vpc {internal.spec.vpc}, not in {shown(vpc)}; name one of that Vpc")
-    if any(ours.overlaps(theirs) for ours in internal.blocks for theirs in external.blocks):
-        raise Invalid(f"spec.externalSubnet: Subnet {outside} overlaps the internal Subnet {inside}; name another")
-    if in_ovn(external.spec.provider) and external.spec.vpc == vpc and external.routed_by_vpc:
-        raise Invalid(f"spec.externalSubnet: Subnet {outside} leads back to the router of Vpc {vpc}; name one with a gateway outside")
-    for field, entries, subnet in (("spec.internalIPs", spec.internal_ips, internal), ("spec.externalIPs", spec.external_ips, external)):
-        if wrong := next((entry for entry in entries if not net.contains(subnet.spec.cidr_block, entry)), ""):
-            raise Invalid(f"{field}: {wrong} is not in Subnet {subnet.metadata.name} ({subnet.spec.cidr_block}); choose an address of it")
-        gateways = set(map(net.address, subnet.spec.gateway.split(",")))
-        if taken := next((text for entry in entries for text in entry.split(",") if net.address(text) in gateways), ""):
-            raise Invalid(f"{field}: {taken} is the gateway of Subnet {subnet.metadata.name}; choose another address")
-    for field, pool, name in (("internalIPPool", spec.internal_ip_pool, inside), ("externalIPPool", spec.external_ip_pool, outside)):
-        if pool:
-            _check_pool(f"spec.{field}", pool, name, gateway, view, cluster)
+    _check_internal_subnet(internal, vpc, cluster)
+    _check_external_subnet(external, internal, vpc)
+    _check_addresses("spec.internalIPs", spec.internal_ips, internal)
+    _check_addresses("spec.externalIPs", spec.external_ips, external)
+    if spec.internal_ip_pool:
+        _check_pool("spec.internalIPPool", spec.internal_ip_pool, internal.metadata.name, gateway, view, cluster)
+    if spec.external_ip_pool:
+        _check_pool("spec.externalIPPool", spec.external_ip_pool, external.metadata.name, gateway, view, cluster)
     setup = Setup(gateway, vpc, internal, external, external_link(external, view), member_labels(external, view))
     if not setup.families:
-        raise Invalid(f"spec.externalSubnet: Subnets {outside} and {inside} have no IP version in common; name another")
+        names = f"{external.metadata.name} and {internal.metadata.name}"
+        raise Invalid(f"spec.externalSubnet: Subnets {names} have no IP version in common; name another")
     return _with_sources(setup, view, cluster)
+
+
+def _check_internal_subnet(internal: Subnet, vpc: str, cluster: ClusterConfig) -> None:
+    name = internal.metadata.name
+    if name == cluster.node_switch or not internal.routed_by_vpc or internal.spec.provider not in ("", DEFAULT_PROVIDER):
+        raise Invalid(
+            f"spec.internalSubnet: Subnet {name} cannot be the primary network of Pods behind the router of Vpc {vpc}; name another"
+        )
+    if internal.spec.vpc != vpc:
+        raise Invalid(f"spec.internalSubnet: Subnet {name} is in Vpc {internal.spec.vpc}, not in {shown(vpc)}; name one of that Vpc")
+
+
+def _check_external_subnet(external: Subnet, internal: Subnet, vpc: str) -> None:
+    name = external.metadata.name
+    if _any_overlap(internal.blocks, external.blocks):
+        raise Invalid(f"spec.externalSubnet: Subnet {name} overlaps the internal Subnet {internal.metadata.name}; name another")
+    if in_ovn(external.spec.provider) and external.spec.vpc == vpc and external.routed_by_vpc:
+        raise Invalid(f"spec.externalSubnet: Subnet {name} leads back to the router of Vpc {vpc}; name one with a gateway outside")
+
+
+def _check_addresses(field: str, entries: Sequence[str], subnet: Subnet) -> None:
+    """Raises ``Invalid`` unless replicas can have the addresses in *entries*, each ``"v4,v6"``, in *subnet*."""
+    name = subnet.metadata.name
+    for entry in entries:
+        if not net.contains(subnet.spec.cidr_block, entry):
+            raise Invalid(f"{field}: {entry} is not in Subnet {name} ({subnet.spec.cidr_block}); choose an address of it")
+    gateways = set(map(net.address, subnet.spec.gateway.split(",")))
+    for entry in entries:
+        for address in entry.split(","):
+            if net.address(address) in gateways:
+                raise Invalid(f"{field}: {address} is the gateway of Subnet {name}; choose another address")
 
 
 def _default_subnet(gateway: VpcEgressGateway, name: str, view: View, cluster: ClusterConfig) -> str:
@@ -224,54 +245,93 @@ def _check_pool(field: str, name: str, subnet: str, gateway: VpcEgressGateway, v
 
 
 def _with_sources(setup: Setup, view: View, cluster: ClusterConfig) -> Setup:
-    """Where users distrust each other, a gateway carries only what its Namespace may speak for: see ``tenancy.py``."""
-    namespace, left_out = setup.gateway.metadata.namespace, list[str]()
-    # A Subnet whose change of ``spec.vpc`` was refused is still in this Vpc, but not in its index.
-    names = {subnet.metadata.name for subnet in view.select(SUBNETS, "vpc", setup.vpc)}
-    names.update([setup.internal.metadata.name], *(policy.subnets for policy in setup.spec.policies))
-    by_name = {
-        name: subnet
-        for name in sorted(names)
-        if (subnet := view.applied_subnet(name)) and subnet.spec.vpc == setup.vpc and subnet.on_router and in_ovn(subnet.spec.provider)
-    }
+    """Returns *setup* with the sources of its policies.
+
+    Where users distrust each other, a gateway carries only what its Namespace may speak for: see ``tenancy.py``.
+    """
+    namespace = setup.gateway.metadata.namespace
+    subnets = _subnets_on_router(setup, view)
     limited = tenancy.is_limited(namespace, view, cluster)
-    reasons = ((name, tenancy.why_not_carry_subnet(subnet, namespace, view, cluster)) for name, subnet in by_name.items() if limited)
-    forbidden = {name: why for name, why in reasons if why}
-    in_subnets = [block for subnet in by_name.values() for block in subnet.blocks]
+    forbidden = _forbidden_subnets(subnets, namespace, view, cluster) if limited else {}
     only_subnets = limited and not tenancy.has_vpc_alone(setup.vpc, namespace, view, cluster)
-    wanted: dict[bool, list[net.Network]] = {True: [], False: []}  # by ``snat``
+    subnet_blocks = _blocks_of(subnets, subnets.keys())
+    left_out: list[str] = []
+    sources_by_snat: dict[bool, list[net.Network]] = {True: [], False: []}
     for index, policy in enumerate(setup.spec.policies):
-        field, blocks = f"spec.policies[{index}]", [net.block_of(text) for text in policy.ip_blocks]
-        left_out += (
-            f"{field}.ipBlocks: {other} is left out: the internal and external Subnet do not both have IPv{other.version}"
-            for other in blocks
-            if other.version not in setup.families
-        )
-        for name in policy.subnets:
-            if name in by_name:
-                blocks += by_name[name].blocks
-            elif (named := view.get(SUBNETS, name)) and view.applied_subnet(name) is None and named.on_router:
-                left_out.append(Problem(f"{field}.subnets: Subnet {name} has no addresses yet; see its Events", Level.WAITING))
-            else:
-                left_out.append(NotYet(f"{field}.subnets: the router of Vpc {setup.vpc} has no Subnet {shown(name)}; name one that it has"))
-        left_out += (
-            NotYet(f"{field}: Subnet {name} is left out: {why}")
-            for name, why in forbidden.items()
-            if name != cluster.node_switch and any(ours.overlaps(theirs) for theirs in by_name[name].blocks for ours in blocks)
-        )
-        blocks = [source for source in blocks if source.version in setup.families]
-        if only_subnets and (outside := _without(blocks, in_subnets)):
-            blocks = _without(blocks, outside)
+        field = f"spec.policies[{index}]"
+        sources = [net.block_of(text) for text in policy.ip_blocks]
+        left_out += _family_problems(field, sources, setup)
+        left_out += _missing_subnet_problems(field, policy, subnets, setup.vpc, view)
+        sources += _blocks_of(subnets, policy.subnets)
+        left_out += _forbidden_subnet_problems(field, sources, subnets, forbidden, cluster)
+        sources = [source for source in sources if source.version in setup.families]
+        outside = _without(sources, subnet_blocks) if only_subnets else []
+        if outside:
+            sources = _without(sources, outside)
             left_out.append(_outside_subnets(f"{field}.ipBlocks", outside, setup, view, cluster))
-        wanted[policy.snat] += blocks
-    excluded = [block for name, subnet in by_name.items() if name in forbidden or name == cluster.node_switch for block in subnet.blocks]
-    routed = _without(wanted[False], excluded)
-    return setup._replace(
-        translated=_without(wanted[True], [*excluded, *routed]),
-        routed=routed,
-        own_pods_only=limited,
-        left_out=left_out,
-    )
+        sources_by_snat[policy.snat] += sources
+    excluded = _blocks_of(subnets, [*forbidden, cluster.node_switch])
+    routed = _without(sources_by_snat[False], excluded)
+    translated = _without(sources_by_snat[True], [*excluded, *routed])
+    return setup._replace(translated=translated, routed=routed, own_pods_only=limited, left_out=left_out)
+
+
+def _subnets_on_router(setup: Setup, view: View) -> dict[str, Subnet]:
+    """Returns the applied Subnets on the router of the gateway's Vpc, by name."""
+    names = {subnet.metadata.name for subnet in view.select(SUBNETS, "vpc", setup.vpc)}
+    # A Subnet whose change of ``spec.vpc`` was refused is still in this Vpc, but not in its index.
+    names.add(setup.internal.metadata.name)
+    for policy in setup.spec.policies:
+        names.update(policy.subnets)
+    subnets = {}
+    for name in sorted(names):
+        subnet = view.applied_subnet(name)
+        if subnet and subnet.spec.vpc == setup.vpc and subnet.on_router and in_ovn(subnet.spec.provider):
+            subnets[name] = subnet
+    return subnets
+
+
+def _forbidden_subnets(subnets: Mapping[str, Subnet], namespace: str, view: View, cluster: ClusterConfig) -> dict[str, str]:
+    """Returns the reason for each of *subnets* that a gateway in *namespace* may not carry, by name."""
+    reasons = {}
+    for name, subnet in subnets.items():
+        if why := tenancy.why_not_carry_subnet(subnet, namespace, view, cluster):
+            reasons[name] = why
+    return reasons
+
+
+def _blocks_of(subnets: Mapping[str, Subnet], names: Iterable[str]) -> list[net.Network]:
+    """Returns the blocks of those *subnets* that have one of the *names*."""
+    blocks: list[net.Network] = []
+    for name in names:
+        if name in subnets:
+            blocks += subnets[name].blocks
+    return blocks
+
+
+def _family_problems(field: str, ip_blocks: Iterable[net.Network], setup: Setup) -> Iterator[str]:
+    for block in ip_blocks:
+        if block.version not in setup.families:
+            yield f"{field}.ipBlocks: {block} is left out: the internal and external Subnet do not both have IPv{block.version}"
+
+
+def _missing_subnet_problems(field: str, policy: Policy, subnets: Mapping[str, Subnet], vpc: str, view: View) -> Iterator[str]:
+    for name in policy.subnets:
+        if name in subnets:
+            continue
+        subnet = view.get(SUBNETS, name)
+        if subnet and view.applied_subnet(name) is None and subnet.on_router:
+            yield Problem(f"{field}.subnets: Subnet {name} has no addresses yet; see its Events", Level.WAITING)
+        else:
+            yield NotYet(f"{field}.subnets: the router of Vpc {vpc} has no Subnet {shown(name)}; name one that it has")
+
+
+def _forbidden_subnet_problems(
+    field: str, sources: Sequence[net.Network], subnets: Mapping[str, Subnet], forbidden: Mapping[str, str], cluster: ClusterConfig
+) -> Iterator[str]:
+    for name, why in forbidden.items():
+        if name != cluster.node_switch and _any_overlap(sources, subnets[name].blocks):
+            yield NotYet(f"{field}: Subnet {name} is left out: {why}")
 
 
 def _outside_subnets(field: str, blocks: Sequence[net.Network], setup: Setup, view: View, cluster: ClusterConfig) -> str:
@@ -313,6 +373,10 @@ def _named_blocks(gateway: VpcEgressGateway, view: View) -> Iterator[net.Network
             yield from (named for name in policy.subnets if (subnet := view.get(SUBNETS, name)) for named in subnet.applied_blocks)
             with suppress(ValueError):
                 yield from map(net.block_of, policy.ip_blocks)
+
+
+def _any_overlap(ours: Sequence[net.Network], theirs: Iterable[net.Network]) -> bool:
+    return any(any(map(block.overlaps, ours)) for block in theirs)
 
 
 def _first_shared(ours: Iterable[net.Network], theirs: Iterable[net.Network]) -> net.Network | None:

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from dataclasses import replace
 
 from ovnloom.plugins.egressgateway.decision import Setup, decide
@@ -16,31 +16,58 @@ from ovnloom.sdk.uplinks import why_own_node_is_unreachable
 
 def of_pod(pod: Pod, view: View, cluster: ClusterConfig) -> Iterator[str]:
     lease = view.address_of(pod)
-    subnet = view.applied_subnet(lease.subnet) if lease else None
-    if lease is None or subnet is None:
+    if lease is None:
         return
-    by_labels, by_address = list[str](), list[str]()
-    for gateway in view.list(GATEWAYS):
-        setup = decide(gateway, view, cluster).setup
-        if setup is None or setup.vpc != subnet.spec.vpc:
-            continue
+    subnet = view.applied_subnet(lease.subnet)
+    if subnet is None:
+        return
+    by_labels: list[str] = []
+    by_address: list[str] = []
+    for setup in _setups_in(subnet.spec.vpc, view, cluster):
+        name = setup.gateway.full_name
         replicas = replicas_of(setup, view, cluster)
-        if own := next((replica for replica in replicas if replica.internal.port == lease.port), None):
-            yield f"is a replica of VpcEgressGateway {gateway.full_name}, and {own.problem or 'works'}"
+        if role := _role_as_replica(lease.port, setup, replicas):
+            yield role
             continue
-        chosen = active_replicas(replicas)
-        local = [replica for replica in chosen if replica.node == pod.spec.node_name and setup.spec.traffic_policy == "Local"]
         for address in map(net.address, lease.addresses):
-            if not (rule := rule_for(setup, address, pod, view)):
+            rule = rule_for(setup, address, pod, view)
+            if not rule:
                 continue
             if not subnet.on_router:
-                yield f"VpcEgressGateway {gateway.full_name} has no effect on it: Subnet {lease.subnet} needs spec.u2oInterconnection"
+                yield f"VpcEgressGateway {name} has no effect on it: Subnet {lease.subnet} needs spec.u2oInterconnection"
                 break
-            ways = [f"as {seen_as(setup, replica, address)} by Pod {replica.name} on node {replica.node}" for replica in local or chosen]
-            way = f"it leaves {' or '.join(ways)}" if ways else no_replica_message(setup)
-            message = f"its traffic from {address} goes to VpcEgressGateway {gateway.full_name} ({rule}), whatever the routes say: {way}"
-            (by_labels if rule.startswith("spec.selectors") else by_address).append(message)
+            way = _way_out(address, pod.spec.node_name, setup, replicas)
+            message = f"its traffic from {address} goes to VpcEgressGateway {name} ({rule}), whatever the routes say: {way}"
+            if rule.startswith("spec.selectors"):
+                by_labels.append(message)
+            else:
+                by_address.append(message)
     yield from by_labels or by_address
+
+
+def _setups_in(vpc: str, view: View, cluster: ClusterConfig) -> Iterator[Setup]:
+    for gateway in view.list(GATEWAYS):
+        setup = decide(gateway, view, cluster).setup
+        if setup and setup.vpc == vpc:
+            yield setup
+
+
+def _role_as_replica(port: str, setup: Setup, replicas: Sequence[Replica]) -> str:
+    """Returns whether the replica with the internal port *port* works; empty if there is none."""
+    for replica in replicas:
+        if replica.internal.port == port:
+            return f"is a replica of VpcEgressGateway {setup.gateway.full_name}, and {replica.problem or 'works'}"
+    return ""
+
+
+def _way_out(source: net.Address, node: str, setup: Setup, replicas: Sequence[Replica]) -> str:
+    """Returns by which replicas, and with which addresses, the traffic of *source* on *node* leaves."""
+    active = active_replicas(replicas)
+    if not active:
+        return no_replica_message(setup)
+    local = [replica for replica in active if replica.node == node and setup.spec.traffic_policy == "Local"]
+    ways = [f"as {seen_as(setup, replica, source)} by Pod {replica.name} on node {replica.node}" for replica in local or active]
+    return f"it leaves {' or '.join(ways)}"
 
 
 def hop(packet: Arrival, view: View, cluster: ClusterConfig) -> Iterator[Hop]:
