@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import os
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from ipaddress import ip_address
 from pathlib import Path
@@ -80,27 +80,42 @@ class Mesh:
         except ProgramError as error:
             self._steer(state, {}, full_resync=full_resync, with_devices=False)
             # Without the annotation, permissive peers go back to clear packets. Strict ones need it as soon as the devices are back.
-            outcome = Outcome(own.signed or None if self._strict else None, now + MAX_PAUSE, str(error))
+            signed = own.signed if self._strict else None
+            outcome = Outcome(signed or None, now + MAX_PAUSE, str(error))
             return self._report(outcome, peers, {}, {}, now)
         handshakes = wireguard.handshakes(devices, self._keyring.keys)
-        links = {peer.name: model.links(peer, self._keyring.keys, handshakes) for peer in peers}
-        self._keyring.retire(list(model.still_on_old_key(links, now)), now)
+        on_old_key = list(model.still_on_old_key(self._links(peers, handshakes), now))
+        self._keyring.retire(on_old_key, now)
+        links = self._links(peers, handshakes)  # without those of a key that was just retired
+        used = self._links_to_use(links, now)
+        self._steer(state, _device_by_address(peers, used), full_resync=full_resync, with_devices=True)
+        wireguard.configure(devices, self._keyring.keys, self._config.port, _with_peers(links, peers), now)
+        outcome = self._announce(own, state, problem, now)
+        return self._report(outcome, peers, links, used, now)
+
+    def _links(self, peers: Sequence[Peer], handshakes: Mapping[tuple[Device, str], float]) -> dict[str, list[Link]]:
+        """Returns the links that the present keys make, by the name of the peer."""
+        return {peer.name: model.links(peer, self._keyring.keys, handshakes) for peer in peers}
+
+    def _links_to_use(self, links: Mapping[str, Sequence[Link]], now: float) -> dict[str, Link]:
+        used = {}
+        for name, candidates in links.items():
+            if link := model.link_to_use(candidates, now, strict=self._strict):
+                used[name] = link
+        return used
+
+    def _announce(self, own: Claim, state: SwitchState, problem: str, now: float) -> Outcome:
+        """Returns an outcome with the signed public keys of this node. If they cannot be signed, the Node keeps its annotation."""
         keys = self._keyring.keys
-        links = {peer.name: model.links(peer, keys, handshakes) for peer in peers}
-        used = {name: link for name, its in links.items() if (link := model.link_to_use(its, now, strict=self._strict))}
-        device_by_address = {address: used[peer.name].device for peer in peers if peer.name in used for address in peer.addresses}
-        self._steer(state, device_by_address, full_resync=full_resync, with_devices=True)
-        wireguard.configure(devices, keys, self._config.port, ((peer, link) for peer in peers for link in links[peer.name]), now)
         # a renewed certificate is published within the hour, also by a node without peers
-        outcome = Outcome(
-            own.signed or None, now + MAX_PAUSE if problem else min(self._keyring.next_step, now + 3600), problem, key_made=keys[-1].made
-        )
-        public = tuple(PublicKey(key.slot, key.public) for key in keys)
+        due = now + MAX_PAUSE if problem else min(self._keyring.next_step, now + 3600)
+        outcome = Outcome(own.signed or None, due, problem, key_made=keys[-1].made)
+        public_keys = tuple(PublicKey(key.slot, key.public) for key in keys)
         try:
-            outcome.signed = self._trust.sign(Announcement(own.node, own.uid, state.own[0], self._config.port, public), own)
+            outcome.signed = self._trust.sign(Announcement(own.node, own.uid, state.own[0], self._config.port, public_keys), own)
         except OSError as error:
             outcome.problem = str(error)
-        return self._report(outcome, peers, links, used, now)
+        return outcome
 
     def _renew(self, request: str, now: float) -> str:
         """Why a rotation cannot begin; the key that is there stays. Raises ``ProgramError`` if there is none."""
@@ -163,6 +178,20 @@ class Mesh:
             outcome.due = min(outcome.due, now + pause)
         self._awaited, self._lost = awaited, lost
         return outcome
+
+
+def _device_by_address(peers: Sequence[Peer], used: Mapping[str, Link]) -> dict[str, Device]:
+    devices: dict[str, Device] = {}
+    for peer in peers:
+        if peer.name in used:
+            devices |= dict.fromkeys(peer.addresses, used[peer.name].device)
+    return devices
+
+
+def _with_peers(links: Mapping[str, Sequence[Link]], peers: Sequence[Peer]) -> Iterator[tuple[Peer, Link]]:
+    for peer in peers:
+        for link in links[peer.name]:
+            yield peer, link
 
 
 def _no_handshake_message(peer: Peer) -> str:

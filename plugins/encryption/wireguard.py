@@ -76,17 +76,35 @@ def configure(
         if all(link.peer_key != own.public for own in own_keys):
             wanted[link.device].setdefault(link.peer_key, []).append((peer, link))
     for device, state in states.items():
-        own = next((key for key in own_keys if key.slot == device.own_slot), None)
-        keeps_key = state.public_key == (own.public if own else "")
-        gone = [key for key in state.peers if key not in wanted[device] or not keeps_key]
-        _set_peers(device, [["peer", key, "remove"] for key in gone])
-        if not keeps_key:
-            programs.change("wg", "set", device.name, "private-key", "/dev/stdin" if own else "/dev/null", stdin=own.private if own else "")
-        if state.port != port + device.number:  # also without a key: no other program gets the port meanwhile
-            programs.change("wg", "set", device.name, "listen-port", str(port + device.number))
-        held = state.peers if keeps_key else {}
-        changes = (_peer_change(key, claimants, held.get(key), now) for key, claimants in wanted[device].items())
-        _set_peers(device, [words for words in changes if words])
+        own_key = next((key for key in own_keys if key.slot == device.own_slot), None)
+        _configure_device(device, state, own_key, port + device.number, wanted[device], now)
+
+
+def _configure_device(
+    device: Device, state: DeviceState, own_key: OwnKey | None, port: int, wanted: Mapping[str, Sequence[tuple[Peer, Link]]], now: float
+) -> None:
+    """Writes what differs from *state*. *wanted* has the peers that claim each public key."""
+    public_key = own_key.public if own_key else ""
+    keeps_key = state.public_key == public_key
+    removals = [["peer", key, "remove"] for key in state.peers if key not in wanted or not keeps_key]
+    _set_peers(device, removals)
+    if not keeps_key:
+        _set_private_key(device, own_key)
+    if state.port != port:  # also without a key: no other program gets the port meanwhile
+        programs.change("wg", "set", device.name, "listen-port", str(port))
+    held = state.peers if keeps_key else {}
+    changes = []
+    for key, claimants in wanted.items():
+        if change := _peer_change(key, claimants, held.get(key), now):
+            changes.append(change)
+    _set_peers(device, changes)
+
+
+def _set_private_key(device: Device, key: OwnKey | None) -> None:
+    if key:
+        programs.change("wg", "set", device.name, "private-key", "/dev/stdin", stdin=key.private)
+    else:
+        programs.change("wg", "set", device.name, "private-key", "/dev/null", stdin="")
 
 
 def _peer_change(key: str, claimants: Sequence[tuple[Peer, Link]], held: PeerState | None, now: float) -> list[str]:
