@@ -9,7 +9,7 @@ from collections.abc import Iterable, Mapping
 from dataclasses import replace
 from functools import lru_cache
 
-from ovnloom.plugins.flows.model import Endpoint, Flow
+from ovnloom.plugins.flows.model import Endpoint, Flow, Rule, Verdict
 from ovnloom.plugins.flows.rules import Rules
 from ovnloom.plugins.flows.samples import ARP, PROTOCOLS, Point, Sample
 from ovnloom.sdk import kubernetes, net, services
@@ -62,6 +62,16 @@ def _interned(endpoint: Endpoint) -> Endpoint:
     return endpoint
 
 
+def _protocol_name(protocol: int) -> str:
+    return "arp" if protocol == ARP else PROTOCOLS.get(protocol, str(protocol))
+
+
+def _verdict(point: Point) -> Verdict:
+    if point in REASONS:
+        return "dropped"
+    return "sent" if point is Point.DEPARTURE else "allowed"
+
+
 class Naming:
     def __init__(self, caches: Caches, rules: Rules) -> None:
         self._caches, self._rules = caches, rules
@@ -69,35 +79,35 @@ class Naming:
         caches.changes.listen(self._endpoint.cache_clear)
 
     def flow(self, sample: Sample, count: int, node: str, now: float) -> Flow | None:
-        """``None`` where a packet only passes through: it counts as it leaves its sender, and as it reaches its receiver."""
+        """Returns ``None`` where a packet only passes through: it counts as it leaves its sender, and as it reaches its receiver."""
         vpc = self._vpc_of(self._rules.datapaths.get(sample.datapath, ""))
-        (source, source_node, _), (destination, *port) = (self._endpoint(address, vpc) for address in (sample.source, sample.destination))
+        source, source_node, _ = self._endpoint(sample.source, vpc)
+        destination, destination_node, destination_mac = self._endpoint(sample.destination, vpc)
         if sample.point is Point.DEPARTURE and (source.kind != "Pod" or source_node != node):
             return None
-        if sample.mac and destination.kind != "Pod" and (holder := self._holder(sample, node)):
+        holder = self._holder(sample, node) if sample.mac and destination.kind != "Pod" else None
+        if holder:
             destination = holder
-        elif sample.point is Point.ARRIVAL and port != [node, sample.mac]:
+        elif sample.point is Point.ARRIVAL and (destination_node, destination_mac) != (node, sample.mac):
             return None
         if sample.point is Point.SENDER_SECURITY:
-            namespace, _, name = sample.sender.partition("/")
-            source = self._pod(sample.source, namespace, name) if name else Endpoint("Address", sample.source)
-        rule = self._rules.find(sample.cookie, sample.datapath) if sample.point in _BY_RULE else None
-        probe = source.kind == "Node" and source_node == node and destination.kind == "Pod"
-        late_reply = sample.point is Point.INVALID and destination.kind == "Node" and port[0] == source_node == node
+            source = self._sender(sample)
+        is_probe = source.kind == "Node" and source_node == node and destination.kind == "Pod"
+        is_late_reply = sample.point is Point.INVALID and destination.kind == "Node" and destination_node == source_node == node
         return Flow(
-            now,
-            now,
-            count,
-            _interned(source),
-            _interned(destination),
-            "arp" if sample.protocol == ARP else PROTOCOLS.get(sample.protocol, str(sample.protocol)),
-            sample.port,
-            "dropped" if sample.point in REASONS else "sent" if sample.point is Point.DEPARTURE else "allowed",
-            REASONS.get(sample.point, ""),
-            (rule,) if rule else (),
-            _interned(self._endpoint(sample.vip, vpc)[0]) if sample.vip else None,
-            sample.vip_port,
-            local=probe or late_reply,
+            time=now,
+            first=now,
+            count=count,
+            source=_interned(source),
+            destination=_interned(destination),
+            protocol=_protocol_name(sample.protocol),
+            port=sample.port,
+            verdict=_verdict(sample.point),
+            reason=REASONS.get(sample.point, ""),
+            rules=self._deciding_rules(sample),
+            service=self._service(sample, vpc),
+            service_port=sample.vip_port,
+            local=is_probe or is_late_reply,
         )
 
     def pods_of(self, endpoint: Endpoint) -> list[Object]:
@@ -112,6 +122,23 @@ class Naming:
     def labels_in(self, namespace: str) -> Iterable[tuple[str, Mapping[str, str]]]:
         """Workload and labels of each Pod."""
         return [(workload_of(pod), pod.metadata.labels) for pod in self._caches[PODS].in_namespace(namespace)]
+
+    def _sender(self, sample: Sample) -> Endpoint:
+        """Returns who really sent a packet whose source address cannot be trusted."""
+        namespace, _, name = sample.sender.partition("/")
+        return self._pod(sample.source, namespace, name) if name else Endpoint("Address", sample.source)
+
+    def _deciding_rules(self, sample: Sample) -> tuple[Rule, ...]:
+        if sample.point not in _BY_RULE:
+            return ()
+        rule = self._rules.find(sample.cookie, sample.datapath)
+        return (rule,) if rule else ()
+
+    def _service(self, sample: Sample, vpc: str) -> Endpoint | None:
+        if not sample.vip:
+            return None
+        service, _, _ = self._endpoint(sample.vip, vpc)
+        return _interned(service)
 
     def _vpc_of(self, datapath: str) -> str:
         subnet = self._caches[SUBNETS].get("", datapath)

@@ -70,33 +70,65 @@ class Report(msgspec.Struct, array_like=True):
 
 
 def read(metadata: Mapping[str, int], frame: bytes) -> Sample | None:
-    """``None`` for what says nothing about who asked whom: replies, the ends of connections, and frames that are cut off."""
-    point, state = Point(metadata[ovn.SCRATCH]), metadata.get("ct_state", 0)
+    """Returns ``None`` for what says nothing about who asked whom: replies, the ends of connections, and frames that are cut off."""
+    sampled_at = Point(metadata[ovn.SCRATCH])
+    state = metadata.get("ct_state", 0)
     try:
         source, destination, protocol, payload = _headers(frame)
         port = struct.unpack_from("!2xH", payload)[0] if protocol in _WITH_PORTS else 0
-        if state & _REPLY or (protocol == _TCP and payload[13] & _FIN_OR_RST):
-            return None
-        if protocol == _ICMPV6 and payload[0] in _DISCOVERY and point is not Point.SENDER_SECURITY:  # OVN floods it to ports that drop it
+        if _is_ignored(sampled_at, state, protocol, payload):
             return None
     except (struct.error, IndexError):
         return None
-    if point is Point.NEXT_HOP:  # the last route of a Vpc leads to the router itself, so that its policies see all packets
-        if not _is_own_next_hop(metadata, 4 if len(source) == 4 else 6):
-            return None
-        point = Point.NO_ROUTE
-    if state & _INVALID and point in (Point.EGRESS_ACL, Point.INGRESS_ACL):
-        point = Point.INVALID
+    version = 4 if len(source) == 4 else 6
+    point = _reported_point(sampled_at, state, metadata, version)
+    if point is None:
+        return None
     if point is Point.ARRIVAL and metadata.get(ovn.FLAGS, 0) & ovn.LOOPBACK:  # a Pod has asked itself through a Service
         source = destination
     vip, vip_port = "", 0
     if state & _DNAT and point in (Point.DEPARTURE, Point.EGRESS_ACL):
-        asked = metadata.get("ct_nw_dst" if len(source) == 4 else "ct_ipv6_dst", 0)
-        vip, vip_port = _text(asked.to_bytes(len(source), "big")), metadata.get("ct_tp_dst", 0)
-    mac = frame[:6].hex(":") if point in (Point.ARRIVAL, Point.INGRESS_ACL) else ""
-    ofport = metadata.get("in_port", 0) if point is Point.SENDER_SECURITY else 0
-    datapath, cookie = metadata.get(ovn.DATAPATH, 0), metadata.get(ovn.OBSERVATION_POINT, 0)
-    return Sample(point, datapath, _text(source), _text(destination), protocol, port, cookie, vip, vip_port, mac, ofport)
+        vip, vip_port = _original_destination(metadata, version)
+    return Sample(
+        point=point,
+        datapath=metadata.get(ovn.DATAPATH, 0),
+        source=_text(source),
+        destination=_text(destination),
+        protocol=protocol,
+        port=port,
+        cookie=metadata.get(ovn.OBSERVATION_POINT, 0),
+        vip=vip,
+        vip_port=vip_port,
+        mac=frame[:6].hex(":") if point in (Point.ARRIVAL, Point.INGRESS_ACL) else "",
+        ofport=metadata.get("in_port", 0) if point is Point.SENDER_SECURITY else 0,
+    )
+
+
+def _is_ignored(point: Point, state: int, protocol: int, payload: bytes) -> bool:
+    """Returns whether the packet is a reply, the end of a connection, or neighbour discovery. Raises ``IndexError`` if it is cut off."""
+    if state & _REPLY:
+        return True
+    if protocol == _TCP:
+        return bool(payload[13] & _FIN_OR_RST)
+    is_discovery = protocol == _ICMPV6 and payload[0] in _DISCOVERY
+    return is_discovery and point is not Point.SENDER_SECURITY  # OVN floods it to ports that drop it
+
+
+def _reported_point(sampled_at: Point, state: int, metadata: Mapping[str, int], version: int) -> Point | None:
+    """Returns the point that says what became of the packet; ``None`` if a router only resolves its next hop."""
+    if sampled_at is Point.NEXT_HOP:  # the last route of a Vpc leads to the router itself, so that its policies see all packets
+        return Point.NO_ROUTE if _is_own_next_hop(metadata, version) else None
+    if state & _INVALID and sampled_at in (Point.EGRESS_ACL, Point.INGRESS_ACL):
+        return Point.INVALID
+    return sampled_at
+
+
+def _original_destination(metadata: Mapping[str, int], version: int) -> tuple[str, int]:
+    """Returns the address and port that the connection had before DNAT."""
+    field = "ct_nw_dst" if version == 4 else "ct_ipv6_dst"
+    length = 4 if version == 4 else 16
+    address = metadata.get(field, 0).to_bytes(length, "big")
+    return _text(address), metadata.get("ct_tp_dst", 0)
 
 
 def _is_own_next_hop(metadata: Mapping[str, int], version: int) -> bool:

@@ -127,23 +127,40 @@ class _Draft:
             }
 
     def expectations(self) -> Iterator[str]:
-        selectors, sources = self.selectors(self.namespace), defaultdict[tuple[_Peer, Socket], set[_Peer]](set)
-        for (workload, direction), peers in self.rules.items():
-            for peer, sockets in peers.items():
-                source, target = (peer, selectors[workload]) if direction == "ingress" else (selectors[workload], peer)
-                for socket in sockets:
-                    sources[target, socket].add(source)
+        selectors = self.selectors(self.namespace)
+        sources = self._sources_by_target(selectors)
         for (target, socket), allowed in sorted(sources.items()):
-            if not str(target):
-                continue
-            where = f"{f'[{target}]' if ':' in target.address else target}:{socket[1]}/{socket[0]}"
-            yield from (f"{source} may reach {where}" for source in sorted(allowed) if str(source) and source != target)
-            wider = any(other != target and port == socket and other.covers(target) for other, port in sources)
-            if target.namespace == self.namespace and all(map(str, allowed)) and not wider:
-                yield f"anybody else may not reach {where}"
+            if str(target):
+                yield from self._expectations_at(target, socket, allowed, sources.keys())
         for own in sorted(set(selectors.values())):
             if str(own) and not any(target.covers(own) for target, _ in sources):
                 yield f"anybody may not reach {own}"
+
+    def _sources_by_target(self, selectors: Mapping[str, _Peer]) -> dict[tuple[_Peer, Socket], set[_Peer]]:
+        """Returns who may reach each port of each target, by the rules of both directions."""
+        sources: dict[tuple[_Peer, Socket], set[_Peer]] = defaultdict(set)
+        for (workload, direction), peers in self.rules.items():
+            for peer, sockets in peers.items():
+                own = selectors[workload]
+                source, target = (peer, own) if direction == "ingress" else (own, peer)
+                for socket in sockets:
+                    sources[target, socket].add(source)
+        return sources
+
+    def _expectations_at(
+        self, target: _Peer, socket: Socket, allowed: set[_Peer], all_targets: Iterable[tuple[_Peer, Socket]]
+    ) -> Iterator[str]:
+        """Yields who may reach one port of *target*, and that nobody else may if that is certain."""
+        protocol, port = socket
+        host = f"[{target}]" if ":" in target.address else str(target)
+        where = f"{host}:{port}/{protocol}"
+        for source in sorted(allowed):
+            if str(source) and source != target:
+                yield f"{source} may reach {where}"
+        has_wider_rule = any(other != target and other_socket == socket and other.covers(target) for other, other_socket in all_targets)
+        can_name_all = all(map(str, allowed))
+        if target.namespace == self.namespace and can_name_all and not has_wider_rule:
+            yield f"anybody else may not reach {where}"
 
 
 def suggest(namespace: str, flows: Iterable[Flow], labels_in: Callable[[str], Iterable[tuple[str, Mapping[str, str]]]]) -> Suggestion:
