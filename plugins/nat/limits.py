@@ -65,35 +65,75 @@ def overriding_fips(translation: Translation, view: View, cluster: ClusterConfig
 
 
 def _limits(translation: Translation, view: View, cluster: ClusterConfig) -> Iterator[str]:
-    rule, target = translation.rule, translation.target
-    yield from (way.limit for way in ways_of(translation, view, cluster) if way.limit)
+    rule = translation.rule
+    for way in ways_of(translation, view, cluster):
+        if way.limit:
+            yield way.limit
     if isinstance(rule, OvnSnatRule):
-        for address, fip in overriding_fips(translation, view, cluster).items():
-            yield f"{address} leaves with the address of {kind_and_name(fip.rule)} instead"
-        yield from _untranslated(translation, view, cluster) if translation.vpc != cluster.router else ()
-    if isinstance(rule, OvnSnatRule | OvnFip) and not target.switch_rules:
+        yield from _limits_of_snat(translation, view, cluster)
+    if isinstance(rule, OvnSnatRule) or _forwards_whole_address(translation):
         yield from _large_replies(translation, view)
     yield from _shared_ports(translation, view, cluster)
     yield from _routes_of_target(translation, view)
-    checked = (one.spec for one in load_balancer.balancers_of(translation) if one.annotations.get(load_balancer.HEALTH_CHECK) != "false")
-    yield from filter(None, (unchecked_endpoints(spec.vip, spec.endpoints) for spec in checked))
-    by_own_router = isinstance(rule, OvnFip) and not target.switch_rules and translation.vpc != cluster.router
-    if not isinstance(rule, OvnSnatRule) and not by_own_router:
+    yield from _missing_health_checks(translation)
+    if not isinstance(rule, OvnSnatRule):
+        yield from _unserved_clients(translation, view, cluster)
+
+
+def _forwards_whole_address(translation: Translation) -> bool:
+    """Returns whether all ports and protocols reach the target. For the Vip of a SwitchLBRule even an OvnFip forwards only some."""
+    return isinstance(translation.rule, OvnFip) and not translation.target.switch_rules
+
+
+def _limits_of_snat(snat: Translation, view: View, cluster: ClusterConfig) -> Iterator[str]:
+    for address, fip in overriding_fips(snat, view, cluster).items():
+        yield f"{address} leaves with the address of {kind_and_name(fip.rule)} instead"
+    if snat.vpc != cluster.router:
+        yield from _untranslated(snat, view, cluster)
+
+
+def _missing_health_checks(translation: Translation) -> Iterator[str]:
+    for balancer in load_balancer.balancers_of(translation):
+        if balancer.annotations.get(load_balancer.HEALTH_CHECK) == "false":
+            continue
+        if note := unchecked_endpoints(balancer.spec.vip, balancer.spec.endpoints):
+            yield note
+
+
+def _unserved_clients(translation: Translation, view: View, cluster: ClusterConfig) -> Iterator[str]:
+    """Yields who gets no reply at the external address of an OvnFip, OvnDnatRule or RouterLBRule."""
+    rule = translation.rule
+    whole_address = _forwards_whole_address(translation)
+    by_own_router = whole_address and translation.vpc != cluster.router
+    if not by_own_router:
         yield from unserved_pods(translation.vpc, view, cluster)
-    if isinstance(rule, OvnFip) and target.switch_rules:
-        yield "the target is the Vip of a SwitchLBRule, so only its ports are forwarded, and ping gets no reply"
-    if (isinstance(rule, RouterLBRule) or target.switch_rules) and translation.vpc == cluster.router:
-        yield "nodes get no reply at this address; a Service of the type LoadBalancer serves them, too"
+    yield from _limits_of_balancing(translation, cluster)
     if isinstance(rule, OvnFip):
         yield from _limits_of_datapath(rule, translation, view, cluster)
-    if not isinstance(rule, OvnSnatRule):
-        whole = isinstance(rule, OvnFip) and not target.switch_rules
-        udp = whole or any(protocol == "udp" for protocol, _, _ in forwarded_ports(translation, view).sockets)
-        yield from lost_in_userspace(translation.vpc, view, balanced=not whole, udp=udp)
-        yield from () if whole else unserved_peers(translation.vpc, view)
-        yield from [*unserved_hosts(translation.vpc, view, cluster)] or _hosts_beside_targets(translation, view)
-    if isinstance(rule, OvnFip | OvnDnatRule) and rule.spec.ip_type == "vip" and not target.switch_rules and not by_own_router:
+    udp = whole_address or _forwards_udp_port(translation, view)
+    yield from lost_in_userspace(translation.vpc, view, balanced=not whole_address, udp=udp)
+    if not whole_address:
+        yield from unserved_peers(translation.vpc, view)
+    yield from list(unserved_hosts(translation.vpc, view, cluster)) or _hosts_beside_targets(translation, view)
+    if _targets_vip_of_pod(translation) and not by_own_router:
         yield "the Pod that holds the Vip gets no reply at this address; let it use the Vip"
+
+
+def _limits_of_balancing(translation: Translation, cluster: ClusterConfig) -> Iterator[str]:
+    switch_rules = translation.target.switch_rules
+    if isinstance(translation.rule, OvnFip) and switch_rules:
+        yield "the target is the Vip of a SwitchLBRule, so only its ports are forwarded, and ping gets no reply"
+    if (isinstance(translation.rule, RouterLBRule) or switch_rules) and translation.vpc == cluster.router:
+        yield "nodes get no reply at this address; a Service of the type LoadBalancer serves them, too"
+
+
+def _forwards_udp_port(translation: Translation, view: View) -> bool:
+    return any(protocol == "udp" for protocol, _, _ in forwarded_ports(translation, view).sockets)
+
+
+def _targets_vip_of_pod(translation: Translation) -> bool:
+    rule = translation.rule
+    return isinstance(rule, OvnFip | OvnDnatRule) and rule.spec.ip_type == "vip" and not translation.target.switch_rules
 
 
 def _untranslated(snat: Translation, view: View, cluster: ClusterConfig) -> Iterator[str]:

@@ -4,14 +4,14 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 
-from ovnloom.plugins.nat.decision import decide, rules_of
+from ovnloom.plugins.nat.decision import Translation, decide, rules_of
 from ovnloom.plugins.nat.eips import lease_of, subnet_of
 from ovnloom.plugins.nat.limits import limits_of
 from ovnloom.plugins.nat.model import OVN_EIPS, OvnEip
 from ovnloom.plugins.nat.node_gateways import why_not_ready
 from ovnloom.plugins.nat.placement import Placement, placement_of
 from ovnloom.plugins.nat.rules import RULES, OvnDnatRule, OvnFip, OvnSnatRule, RouterLBRule, Rule, kind_and_name, kind_of
-from ovnloom.sdk import ClusterConfig, Problem, View, condition, key_of, older_first
+from ovnloom.sdk import ClusterConfig, Invalid, Problem, View, condition, key_of, older_first
 
 USAGE_BY_KIND = {OvnDnatRule: "dnat", OvnFip: "fip", OvnSnatRule: "snat", RouterLBRule: "lb"}
 MAX_NAMES_SHOWN = 3  # rules in a message
@@ -60,38 +60,56 @@ def in_use_message(eip: OvnEip, view: View) -> str:
 
 def of_rule(rule: Rule, view: View, cluster: ClusterConfig) -> Mapping[str, object]:
     translation, error = decide(rule, view, cluster)
-    kind, message = kind_of(rule), str(error or "")
-    if translation and error:
-        addresses = " and ".join(
-            f"{external_ip} and {internal_ip}" if internal_ip else external_ip for external_ip, internal_ip in translation.pairs
-        )
-        message = (
-            f"{message}. Until then the previous rule stays in effect, {'for' if isinstance(rule, RouterLBRule) else 'between'} {addresses}"
-        )
-    if translation and not error:
-        message = ". ".join(limits_of(translation, view, cluster))
+    kind = kind_of(rule)
+    message = _ready_message(translation, error, view, cluster)
     reason = Problem.of(error, kind.invalid_reason).reason if error else kind.ready_reason
     if isinstance(rule, RouterLBRule):
         balancer = translation.rule if translation else None
         return {**_load_balancer_status(balancer), "conditions": [condition("Ready", error is None, reason, message)]}
     ready = error is None and not any(view.errors_of(key_of(kind, rule)))
     status: dict[str, object] = {"vpc": translation.vpc if translation else "", "ready": ready}
-    pairs = (
-        {(6 if ":" in external_ip else 4): (external_ip, internal_ip) for external_ip, internal_ip in translation.pairs}
-        if translation
-        else {}
-    )
-    suffix = "IpCidr" if isinstance(rule, OvnSnatRule) else "Ip"
-    for family in (4, 6):
-        status[f"v{family}Eip"], status[f"v{family}{suffix}"] = pairs.get(family, ("", ""))
+    status |= _address_status(rule, translation)
     match translation.rule if translation else rule:
         case OvnFip() as fip:
             placement = placement_of(fip, translation, view, cluster) if translation else Placement()
-            status["macAddress"], message = placement.mac, ". ".join(filter(None, (message, "" if error else placement.fallback_reason)))
-        case OvnDnatRule(spec=spec) as dnat:
-            ports = {"protocol": dnat.protocol, "internalPort": spec.internal_port, "externalPort": spec.external_port}
-            status |= {"ipName": spec.ip_name, **ports} if translation else dict.fromkeys(("ipName", *ports), "")
+            status["macAddress"] = placement.mac
+            if not error:
+                message = ". ".join(filter(None, (message, placement.fallback_reason)))
+        case OvnDnatRule() as dnat:
+            status |= _port_status(dnat, in_effect=translation is not None)
     return {**status, "conditions": [condition("Ready", error is None, reason, message)]}
+
+
+def _ready_message(translation: Translation | None, error: Invalid | None, view: View, cluster: ClusterConfig) -> str:
+    """Returns the error of a rule and what stays in effect meanwhile, or else its limits."""
+    if translation is None:
+        return str(error or "")
+    if error is None:
+        return ". ".join(limits_of(translation, view, cluster))
+    preposition = "for" if isinstance(translation.rule, RouterLBRule) else "between"
+    addresses = " and ".join(
+        f"{external_ip} and {internal_ip}" if internal_ip else external_ip for external_ip, internal_ip in translation.pairs
+    )
+    return f"{error}. Until then the previous rule stays in effect, {preposition} {addresses}"
+
+
+def _address_status(rule: Rule, translation: Translation | None) -> dict[str, str]:
+    """Returns the fields for the external and the internal address of each family. Those that are not in effect are empty."""
+    suffix = "IpCidr" if isinstance(rule, OvnSnatRule) else "Ip"
+    status = {"v4Eip": "", f"v4{suffix}": "", "v6Eip": "", f"v6{suffix}": ""}
+    if translation is None:
+        return status
+    for external_ip, internal_ip in translation.pairs:
+        family = 6 if ":" in external_ip else 4
+        status[f"v{family}Eip"] = external_ip
+        status[f"v{family}{suffix}"] = internal_ip
+    return status
+
+
+def _port_status(dnat: OvnDnatRule, *, in_effect: bool) -> Mapping[str, str]:
+    spec = dnat.spec
+    status = {"ipName": spec.ip_name, "protocol": dnat.protocol, "internalPort": spec.internal_port, "externalPort": spec.external_port}
+    return status if in_effect else dict.fromkeys(status, "")
 
 
 def _load_balancer_status(rule: Rule | None) -> Mapping[str, str]:

@@ -94,34 +94,57 @@ def used_before_deletion(rule: Rule, eip: OvnEip) -> bool:
 
 
 def target_of(rule: Rule, external: Subnet, view: View, cluster: ClusterConfig) -> Target:
-    """The Pod, Vip, Subnet, addresses or backends that *rule* applies to."""
+    """Returns the Pod, Vip, Subnet, addresses or backends that *rule* applies to."""
     match rule:
-        case OvnSnatRule(spec=spec) if spec.v4_ip_cidr or spec.v6_ip_cidr:
-            return _address_target(spec.vpc, rule.blocks, "spec.v4IpCidr, spec.v6IpCidr", external, view, cluster)
-        case OvnSnatRule(spec=spec) if spec.vpc_subnet:
-            return _subnet_target(spec.vpc_subnet, spec.vpc, view, cluster)
-        case OvnSnatRule(spec=spec):
-            if not spec.ip_name:
-                raise Invalid("spec: has no source; name a Subnet in vpcSubnet, a Pod in ipName, or a block in v4IpCidr")
-            return _port_target(spec.ip_name, "", spec.vpc, view, cluster)
-        case RouterLBRule(spec=spec):
-            if not _has_subnet(spec.vpc, view):
-                raise Invalid(NotYet(f"spec.vpc: there is no Vpc {shown(spec.vpc)} with a Subnet; name the Vpc of the backends"))
-            backend_subnets = [subnet for text in spec.endpoints for subnet in _subnets_with(text, spec.vpc, view)]
-            by_name = {subnet.metadata.name: subnet for subnet in backend_subnets}
-            namespaces = dict.fromkeys(namespace for subnet in by_name.values() for namespace in subnet.spec.namespaces)
-            return Target(spec.vpc, (), namespaces=tuple(namespaces) if spec.endpoints else (spec.namespace or "default",))
-        case OvnFip(spec=spec) | OvnDnatRule(spec=spec):
-            addresses = [str(net.address(text)) for text in (spec.v4_ip, spec.v6_ip) if text]
-            if not spec.ip_name and not addresses:
-                raise Invalid("spec: has no target; name a Pod as POD.NAMESPACE in ipName, or an address in v4Ip")
-            if not spec.ip_name:
-                return _with_switch_rules(_address_target(spec.vpc, addresses, "spec.v4Ip, spec.v6Ip", external, view, cluster), rule, view)
-            target = _port_target(spec.ip_name, spec.ip_type, spec.vpc, view, cluster)
-            if not set(addresses) <= set(target.blocks):
-                raise Invalid(f"spec.v4Ip, spec.v6Ip: {spec.ip_name} has {' and '.join(target.blocks)}; leave these fields out")
+        case OvnSnatRule():
+            return _snat_target(rule, external, view, cluster)
+        case RouterLBRule():
+            return _backends_target(rule, view)
+        case OvnFip() | OvnDnatRule():
+            target = _host_target(rule, external, view, cluster)
             return _with_switch_rules(target, rule, view)
     raise TypeError(rule)
+
+
+def _snat_target(rule: OvnSnatRule, external: Subnet, view: View, cluster: ClusterConfig) -> Target:
+    spec = rule.spec
+    if spec.v4_ip_cidr or spec.v6_ip_cidr:
+        return _address_target(spec.vpc, rule.blocks, "spec.v4IpCidr, spec.v6IpCidr", external, view, cluster)
+    if spec.vpc_subnet:
+        return _subnet_target(spec.vpc_subnet, spec.vpc, view, cluster)
+    if spec.ip_name:
+        return _port_target(spec.ip_name, "", spec.vpc, view, cluster)
+    raise Invalid("spec: has no source; name a Subnet in vpcSubnet, a Pod in ipName, or a block in v4IpCidr")
+
+
+def _backends_target(rule: RouterLBRule, view: View) -> Target:
+    spec = rule.spec
+    if not _has_subnet(spec.vpc, view):
+        raise Invalid(NotYet(f"spec.vpc: there is no Vpc {shown(spec.vpc)} with a Subnet; name the Vpc of the backends"))
+    if not spec.endpoints:
+        return Target(spec.vpc, (), namespaces=(spec.namespace or "default",))
+    subnets: dict[str, Subnet] = {}
+    for endpoint in spec.endpoints:
+        for subnet in _subnets_with(endpoint, spec.vpc, view):
+            subnets[subnet.metadata.name] = subnet
+    namespaces: list[str] = []
+    for subnet in subnets.values():
+        namespaces += subnet.spec.namespaces
+    return Target(spec.vpc, (), namespaces=tuple(dict.fromkeys(namespaces)))
+
+
+def _host_target(rule: OvnFip | OvnDnatRule, external: Subnet, view: View, cluster: ClusterConfig) -> Target:
+    """Returns the Pod, Vip or addresses to which *rule* forwards."""
+    spec = rule.spec
+    addresses = [str(net.address(text)) for text in (spec.v4_ip, spec.v6_ip) if text]
+    if not spec.ip_name and not addresses:
+        raise Invalid("spec: has no target; name a Pod as POD.NAMESPACE in ipName, or an address in v4Ip")
+    if not spec.ip_name:
+        return _address_target(spec.vpc, addresses, "spec.v4Ip, spec.v6Ip", external, view, cluster)
+    target = _port_target(spec.ip_name, spec.ip_type, spec.vpc, view, cluster)
+    if not set(addresses) <= set(target.blocks):
+        raise Invalid(f"spec.v4Ip, spec.v6Ip: {spec.ip_name} has {' and '.join(target.blocks)}; leave these fields out")
+    return target
 
 
 def _with_switch_rules(target: Target, rule: OvnFip | OvnDnatRule, view: View) -> Target:

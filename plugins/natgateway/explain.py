@@ -72,38 +72,67 @@ def of_pod(pod: Pod, view: View, cluster: ClusterConfig) -> Iterator[str]:
 
 
 def hop(packet: Arrival, view: View, cluster: ClusterConfig, *, filtered: bool) -> Hop | None:
-    """What a gateway does with a packet that reaches its Pod, or that comes from outside for one of its EIPs."""
+    """Returns what a gateway does with a packet that reaches its Pod, or that comes from outside for one of its EIPs."""
     if packet.node:
         return None
-    lease, destination = view.lease(packet.port_name), str(packet.destination)
-    pod = view.get(PODS, lease.owner.name, lease.owner.namespace) if lease else None
-    holders = {eip.gateway for eip in view.list(EIPS) if destination in eip.addresses} if pod is None else set()
-    for gateway, replicas in _gateways(view, cluster, {pod.metadata.annotations.get(GATEWAY_OF_POD, "")} if pod else holders):
-        replica = next((one for one in replicas if one.lease and one.lease.port == packet.port_name), None)
-        from_vpc = replica is not None
-        if from_vpc and any(block.contains(packet.destination) for block in gateway.lan.blocks):
-            continue
-        if not from_vpc and packet.port_name and not any(_external_port(gateway, one, view) == packet.port_name for one in replicas):
-            continue
-        has_address = any(destination in eip.addresses for eip in view.select(EIPS, "gateway", gateway.name))
-        if not from_vpc and not has_address:
-            continue
-        if not replicas:
-            return Hop(f"VpcNatGateway {gateway.name} has no Pod", dropped=True)
-        replica = replica or replicas[0]
-        tables, rules = _tables(gateway, view)
-        by, external_port = f"VpcNatGateway {gateway.name}, {_where(replica)}", _external_port(gateway, replica, view)
-        if why := why_own_node_is_unreachable(replica.pod, gateway.external, view, packet.destination if from_vpc else packet.source):
-            return Hop(f"{by}: {why}", dropped=True)
-        if has_address:
-            return replace(_inbound(packet, replica, tables, rules, by, from_vpc=from_vpc), received_at=external_port)
-        onward = replace(packet, port_name=external_port)
-        if source := _source_for(packet.source, tables):
-            what = f"{rules[source[1]]} gives it the source {source[0]}, and it leaves into Subnet {gateway.spec.external_subnet}"
-            return Hop(f"{by}: {what}", sent=replace(onward, source=net.address(source[0])))
-        message = f"{by}: no IptablesSnatRule or IptablesFIPRule has the source {packet.source}"
-        return Hop(message, dropped=filtered, sent=None if filtered else onward)
+    for gateway, replicas in _gateways(view, cluster, _candidates(packet, view)):
+        replica = _replica_with_port(replicas, packet.port_name)
+        if replica is not None:
+            if any(block.contains(packet.destination) for block in gateway.lan.blocks):
+                continue
+            to_eip = _has_eip(gateway, packet.destination, view)
+            return _through_replica(packet, gateway, replica, view, from_vpc=True, to_eip=to_eip, filtered=filtered)
+        if _comes_from_outside(packet, gateway, replicas, view) and _has_eip(gateway, packet.destination, view):
+            if not replicas:
+                return Hop(f"VpcNatGateway {gateway.name} has no Pod", dropped=True)
+            return _through_replica(packet, gateway, replicas[0], view, from_vpc=False, to_eip=True, filtered=filtered)
     return None
+
+
+def _candidates(packet: Arrival, view: View) -> set[str]:
+    """Returns the name of the gateway whose Pod *packet* reaches. If it reaches no Pod, returns those that have its destination."""
+    lease = view.lease(packet.port_name)
+    pod = view.get(PODS, lease.owner.name, lease.owner.namespace) if lease else None
+    if pod:
+        return {pod.metadata.annotations.get(GATEWAY_OF_POD, "")}
+    destination = str(packet.destination)
+    return {eip.gateway for eip in view.list(EIPS) if destination in eip.addresses}
+
+
+def _replica_with_port(replicas: Sequence[Replica], port: str) -> Replica | None:
+    """Returns the replica whose port in the Vpc is *port*."""
+    return next((replica for replica in replicas if replica.lease and replica.lease.port == port), None)
+
+
+def _comes_from_outside(packet: Arrival, gateway: Gateway, replicas: Sequence[Replica], view: View) -> bool:
+    if not packet.port_name:
+        return True
+    return any(_external_port(gateway, replica, view) == packet.port_name for replica in replicas)
+
+
+def _has_eip(gateway: Gateway, address: net.Address, view: View) -> bool:
+    return any(str(address) in eip.addresses for eip in view.select(EIPS, "gateway", gateway.name))
+
+
+def _through_replica(
+    packet: Arrival, gateway: Gateway, replica: Replica, view: View, *, from_vpc: bool, to_eip: bool, filtered: bool
+) -> Hop:
+    tables, rules = _tables(gateway, view)
+    by = f"VpcNatGateway {gateway.name}, {_where(replica)}"
+    external_port = _external_port(gateway, replica, view)
+    remote_address = packet.destination if from_vpc else packet.source
+    if why := why_own_node_is_unreachable(replica.pod, gateway.external, view, remote_address):
+        return Hop(f"{by}: {why}", dropped=True)
+    if to_eip:
+        inbound = _inbound(packet, replica, tables, rules, by, from_vpc=from_vpc)
+        return replace(inbound, received_at=external_port)
+    onward = replace(packet, port_name=external_port)
+    if snat := _source_for(packet.source, tables):
+        eip, entry = snat
+        what = f"{rules[entry]} gives it the source {eip}, and it leaves into Subnet {gateway.spec.external_subnet}"
+        return Hop(f"{by}: {what}", sent=replace(onward, source=net.address(eip)))
+    message = f"{by}: no IptablesSnatRule or IptablesFIPRule has the source {packet.source}"
+    return Hop(message, dropped=filtered, sent=None if filtered else onward)
 
 
 def _external_port(gateway: Gateway, replica: Replica, view: View) -> str:

@@ -178,6 +178,8 @@ def _problems(spec: GatewaySpec, view: View, cluster: ClusterConfig) -> Iterator
     if lan and outside:
         lan, outside = view.applied_subnet(spec.subnet) or lan, view.applied_subnet(spec.external_subnet) or outside
         yield from _lan_problems(spec, lan, view, cluster)
+        yield from _lan_ip_problems(spec, lan)
+        yield from _source_problems(spec, lan, view, cluster)
         yield from _external_problems(spec, lan, outside, view)
         yield from _route_problems(spec, lan, outside)
 
@@ -195,7 +197,8 @@ def _namespace_problems(spec: GatewaySpec, view: View, cluster: ClusterConfig) -
 
 def _lan_problems(spec: GatewaySpec, lan: Subnet, view: View, cluster: ClusterConfig) -> Iterator[str]:
     name = lan.metadata.name
-    if (vpc := lan.spec.vpc or cluster.router) != spec.vpc:
+    vpc = lan.spec.vpc or cluster.router
+    if vpc != spec.vpc:
         yield f"spec.subnet: Subnet {name} is in Vpc {vpc}, not in {shown(spec.vpc)}; name a Subnet of that Vpc"
     elif name == cluster.node_switch or not lan.on_router or not in_ovn(lan.spec.provider):
         yield f"spec.subnet: Subnet {name} is not a Subnet for eth0 of Pods on the router of Vpc {vpc}; name another"
@@ -208,18 +211,29 @@ def _lan_problems(spec: GatewaySpec, lan: Subnet, view: View, cluster: ClusterCo
             f"spec.subnet: another CNI plugin makes the default network (cluster.nonPrimaryCni), so no Pod can be in Subnet {name}; "
             "name a Subnet with the provider of a NetworkAttachmentDefinition"
         )
-    for address in addresses_in(spec.lan_ip) if spec.lan_ip and lan.blocks else ():
+
+
+def _lan_ip_problems(spec: GatewaySpec, lan: Subnet) -> Iterator[str]:
+    if not spec.lan_ip or not lan.blocks:
+        return
+    name = lan.metadata.name
+    for address in addresses_in(spec.lan_ip):
         if not any(_is_host_in(block, address) for block in _of_family(lan, address)):
             yield f"spec.lanIp: {address} is not in {lan.spec.cidr_block} of Subnet {name}; choose an address inside it"
         elif address in lan.spec.gateway.split(","):
             yield f"spec.lanIp: {address} is the gateway of Subnet {name}; choose a free address"
-    for other in spec.internal_subnets:
-        if (subnet := view.get(SUBNETS, other)) is None:
-            yield NotYet(f"spec.internalSubnets: there is no Subnet {shown(other)}; create it or take it out")
+
+
+def _source_problems(spec: GatewaySpec, lan: Subnet, view: View, cluster: ClusterConfig) -> Iterator[str]:
+    for name in spec.internal_subnets:
+        subnet = view.get(SUBNETS, name)
+        if subnet is None:
+            yield NotYet(f"spec.internalSubnets: there is no Subnet {shown(name)}; create it or take it out")
         elif (subnet.spec.vpc or cluster.router) != spec.vpc:
-            yield f"spec.internalSubnets: Subnet {other} is not in Vpc {shown(spec.vpc)}; take it out"
-    for block in (block for block in spec.internal_cidrs if lan.blocks and not _of_family(lan, block)):
-        yield f"spec.internalCIDRs: Subnet {name} has no block of the family of {block}; take it out"
+            yield f"spec.internalSubnets: Subnet {name} is not in Vpc {shown(spec.vpc)}; take it out"
+    for block in spec.internal_cidrs:
+        if lan.blocks and not _of_family(lan, block):
+            yield f"spec.internalCIDRs: Subnet {lan.metadata.name} has no block of the family of {block}; take it out"
 
 
 def _lan_ip_conflicts(obj: VpcNatGateway, spec: GatewaySpec, applied: AppliedSpec, view: View) -> Iterator[str]:

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from typing import Any
 
 from msgspec.structs import replace
@@ -89,33 +89,75 @@ def reaches_in_vpc(gateway: Gateway, block: net.Network, view: View, cluster: Cl
 
 
 def _routes(gateway: Gateway, view: View, cluster: ClusterConfig) -> Iterator[Route]:
-    """Of two routes to one destination the later one counts."""
-    lan, outside, onlink = gateway.lan, gateway.external, gateway.spec.no_default_eip
-    routers = {family_of(address): address for address in (view.default_gateways(lan) or lan.spec.gateway).split(",") if address}
-    yield from (
-        Route(DEFAULT_ROUTES[family_of(address)], EXTERNAL, address, onlink) for address in outside.spec.gateway.split(",") if address
-    )
-    yield from (Route(str(block), EXTERNAL) for block in outside.blocks if onlink)
-    yield from (Route(str(block), INTERNAL) for block in lan.blocks)  # a running Pod keeps its prefix length when its Subnet grows
-    subnets = [subnet for subnet in view.select(SUBNETS, "vpc", gateway.spec.vpc) if subnet.on_router and in_ovn(subnet.spec.provider)]
-    in_vpc = [block for subnet in subnets for block in subnet.applied_blocks]
-    # The router would tell the sender of a larger packet too, but quote an inner address that the sender does not know.
-    mtus = {block: subnet.spec.mtu for subnet in narrow_subnets(gateway.spec.vpc, view) for block in subnet.applied_blocks}
+    """Yields the routes of the gateway's Pods. Of two routes to one destination the later one counts."""
+    routers = _routers_by_family(gateway, view)
+    yield from _routes_of_interfaces(gateway)
+    vpc_blocks = _vpc_blocks(gateway.spec.vpc, view)
+    mtus = _narrow_blocks(gateway.spec.vpc, view)
 
     def into_vpc(block: net.Network, hop: str) -> Route:
-        """The Vpc's own Subnets have their own routes, so they do not limit a wider one."""
-        sizes = (size for narrow, size in mtus.items() if narrow.covers(block) or (block.covers(narrow) and narrow not in in_vpc))
-        return Route(str(block), INTERNAL, hop, mtu=min(sizes, default=0))
+        return Route(str(block), INTERNAL, hop, mtu=_route_mtu(block, mtus, vpc_blocks))
 
-    for block in (*net.networks(cluster.service_cidr), *in_vpc, *internal_blocks(gateway, view)):
-        connected = any(own.covers(block) for own in (*lan.blocks, *outside.blocks))
-        if block.version in routers and block.prefix and not connected:
+    for block in (*net.networks(cluster.service_cidr), *vpc_blocks, *internal_blocks(gateway, view)):
+        if block.version in routers and block.prefix and not _is_connected(gateway, block):
             yield into_vpc(block, routers[block.version])
     for route in gateway.spec.routes:
         block = net.block_of(route.cidr)
         if route.next_hop_ip in VIA_VPC_ROUTER:
-            yield from [into_vpc(block, routers[block.version])] if block.version in routers else ()
+            if block.version in routers:
+                yield into_vpc(block, routers[block.version])
+            continue
+        hop = net.address(route.next_hop_ip)
+        if any(lan_block.contains(hop) for lan_block in gateway.lan.blocks):
+            yield into_vpc(block, str(hop))
         else:
-            hop = net.address(route.next_hop_ip)
-            inside = any(own.contains(hop) for own in lan.blocks)
-            yield into_vpc(block, str(hop)) if inside else Route(str(block), EXTERNAL, str(hop), onlink)
+            yield Route(str(block), EXTERNAL, str(hop), gateway.spec.no_default_eip)
+
+
+def _routers_by_family(gateway: Gateway, view: View) -> dict[int, str]:
+    """Returns the next hops of the gateway's Pods into the Vpc."""
+    addresses = view.default_gateways(gateway.lan) or gateway.lan.spec.gateway
+    return {family_of(address): address for address in addresses.split(",") if address}
+
+
+def _routes_of_interfaces(gateway: Gateway) -> Iterator[Route]:
+    """Yields the default routes, and those to the two Subnets that the gateway is in."""
+    onlink = gateway.spec.no_default_eip
+    for address in gateway.external.spec.gateway.split(","):
+        if address:
+            yield Route(DEFAULT_ROUTES[family_of(address)], EXTERNAL, address, onlink)
+    if onlink:
+        for block in gateway.external.blocks:
+            yield Route(str(block), EXTERNAL)
+    for block in gateway.lan.blocks:  # a running Pod keeps its prefix length when its Subnet grows
+        yield Route(str(block), INTERNAL)
+
+
+def _is_connected(gateway: Gateway, block: net.Network) -> bool:
+    return any(own.covers(block) for own in (*gateway.lan.blocks, *gateway.external.blocks))
+
+
+def _vpc_blocks(vpc: str, view: View) -> list[net.Network]:
+    blocks: list[net.Network] = []
+    for subnet in view.select(SUBNETS, "vpc", vpc):
+        if subnet.on_router and in_ovn(subnet.spec.provider):
+            blocks += subnet.applied_blocks
+    return blocks
+
+
+def _narrow_blocks(vpc: str, view: View) -> dict[net.Network, int]:
+    """Returns the MTU of each block whose Subnet has one of its own.
+
+    The router would tell the sender of a larger packet too, but quote an inner address that the sender does not know.
+    """
+    mtus = {}
+    for subnet in narrow_subnets(vpc, view):
+        for block in subnet.applied_blocks:
+            mtus[block] = subnet.spec.mtu
+    return mtus
+
+
+def _route_mtu(block: net.Network, mtus: Mapping[net.Network, int], vpc_blocks: Sequence[net.Network]) -> int:
+    """Returns the MTU of a route to *block*, or 0. The Vpc's own Subnets have their own routes, so they do not limit a wider one."""
+    limits = (mtu for narrow, mtu in mtus.items() if narrow.covers(block) or (block.covers(narrow) and narrow not in vpc_blocks))
+    return min(limits, default=0)

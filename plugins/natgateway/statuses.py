@@ -21,39 +21,69 @@ from ovnloom.sdk.uplinks import why_own_node_is_unreachable
 
 def of_gateway(obj: VpcNatGateway, view: View, cluster: ClusterConfig) -> Mapping[str, object]:
     gateway, errors, disabled = resolve(obj, view, cluster)
-    problem = Invalid(DISABLED, reason="Disabled") if disabled else Invalid("; ".join(errors)) if errors else None
-    key = key_of(GATEWAYS, obj)
+    problem = _why_spec_is_not_applied(errors, disabled=disabled)
     if gateway is None:
-        gone = {"lanIp": "", "activePod": "", "qosPolicy": "", "replicas": 0}
-        waiting = Invalid("one of its Subnets is not ready; see their conditions", reason="SubnetNotReady")
-        problem = Invalid("it is being deleted", reason="Deleting") if obj.metadata.deletion_timestamp else problem or waiting
-        return {**gone, **_readiness(key, problem, view)}
-    spec, replicas = gateway.spec, replicas_of(gateway, view)
-    policy, qos_error = qos.bound_policy(obj, spec.qos_policy, view)
+        return _without_pods(obj, problem, view)
+    replicas = replicas_of(gateway, view)
+    policy, qos_error = qos.bound_policy(obj, gateway.spec.qos_policy, view)
+    status = _gateway_fields(gateway, replicas, policy, view)
+    if problem:
+        problem = Invalid(f"{problem}. Until then the gateway stays as it was")
+    note = "; ".join(filter(None, _gateway_notes(gateway, replicas, view)))
+    problem = problem or qos_error or _why_not_serving(gateway, replicas, view)
+    return status | _readiness(key_of(GATEWAYS, obj), problem, view, note)
+
+
+def _why_spec_is_not_applied(errors: Sequence[str], *, disabled: bool) -> Invalid | None:
+    if disabled:
+        return Invalid(DISABLED, reason="Disabled")
+    return Invalid("; ".join(errors)) if errors else None
+
+
+def _without_pods(obj: VpcNatGateway, problem: Invalid | None, view: View) -> Mapping[str, object]:
+    """Returns the status of a gateway that has no ``spec`` in effect."""
+    if obj.metadata.deletion_timestamp:
+        problem = Invalid("it is being deleted", reason="Deleting")
+    elif problem is None:
+        problem = Invalid("one of its Subnets is not ready; see their conditions", reason="SubnetNotReady")
+    return {"lanIp": "", "activePod": "", "qosPolicy": "", "replicas": 0, **_readiness(key_of(GATEWAYS, obj), problem, view)}
+
+
+def _gateway_fields(gateway: Gateway, replicas: Sequence[Replica], qos_policy: str, view: View) -> dict[str, object]:
+    """Returns the status of a gateway without its readiness."""
+    spec = gateway.spec
     kind = workload.foreign_kind(gateway, view) or workload.kind_for(gateway)
     nodes = sorted({replica.pod.spec.node_name for replica in replicas})
-    addresses = sorted(address for replica in replicas if replica.lease for address in replica.lease.addresses)
-    status = {
-        "lanIp": spec.lan_ip or ",".join(addresses),
+    addresses: list[str] = []
+    for replica in replicas:
+        if replica.lease:
+            addresses += replica.lease.addresses
+    return {
+        "lanIp": spec.lan_ip or ",".join(sorted(addresses)),
         "activePod": replicas[0].name if replicas and replicas[0].can_serve else "",
         "replicas": spec.replicas,
-        "qosPolicy": policy,
+        "qosPolicy": qos_policy,
         "externalSubnets": [spec.external_subnet],
         "internalSubnets": list(spec.internal_subnets),
         "internalCIDRs": list(spec.internal_cidrs),
         "selector": list(spec.selector),
         "tolerations": list(msgspec.to_builtins(spec.tolerations)),
-        "affinity": replacing(spec.affinity, obj.status.affinity),
+        "affinity": replacing(spec.affinity, gateway.obj.status.affinity),
         "workload": {"apiVersion": kind.api_version, "kind": kind.kind, "name": gateway.applied.workload_name, "nodes": nodes},
     }
-    if problem:
-        problem = Invalid(f"{problem}. Until then the gateway stays as it was")
+
+
+def _gateway_notes(gateway: Gateway, replicas: Sequence[Replica], view: View) -> Iterator[str]:
+    """Yields what a gateway does not do, even if it is ready. A note that does not apply may be empty."""
     serving = sum(replica.can_serve for replica in replicas)
-    reasons = "".join(f"; {replica.why_cut_off}" for replica in replicas if replica.why_cut_off)
-    note = f"{serving} of {spec.replicas} replicas can serve{reasons}" if serving < spec.replicas else ""
-    limits = [text for one in replicas[:1] for text in (one.filtered_by, why_own_node_is_unreachable(one.pod, gateway.external, view))]
-    note = "; ".join(filter(None, (note, *limits, _missing_snat(gateway, view))))
-    return status | _readiness(key, problem or qos_error or _why_not_serving(gateway, replicas, view), view, note)
+    if serving < gateway.spec.replicas:
+        yield f"{serving} of {gateway.spec.replicas} replicas can serve"
+        yield from (replica.why_cut_off for replica in replicas)
+    if replicas:
+        active = replicas[0]
+        yield active.filtered_by
+        yield why_own_node_is_unreachable(active.pod, gateway.external, view)
+    yield _missing_snat(gateway, view)
 
 
 def _missing_snat(gateway: Gateway, view: View) -> str:
