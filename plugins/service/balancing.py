@@ -290,31 +290,51 @@ def build_balancers(
     *,
     local: bool = False,
 ) -> Iterator[Balancer]:
-    """*apart*: clients to whom hints apply, or with *local* only the endpoints on their own node.
+    """Yields the balancers of each protocol. *apart*: clients to whom hints apply, or with *local* only the endpoints on their own node.
 
     *node_ports*: the families in which the pod's own node is one of the addresses.
     """
-    shared = places if affinity else list
+    template_families = (4, 6) if apart or node_ports else ()
     for protocol in PROTOCOLS:
-        made, vips = f"{name}:{protocol.lower()}", dict[str, str]()
-        templates = [Template(made, version) for version in (4, 6)] if apart or node_ports else []
+        balancer_name = f"{name}:{protocol.lower()}"
+        vips: dict[str, str] = {}
+        templates = {family: Template(balancer_name, family) for family in template_families}
         for port in ports:
-            for vip in addresses(port) if port.protocol == protocol else ():
-                found = backends(here, port, vip.version, apart, local=local)
-                shares = [(area, ",".join(shared([socket(*b) for b in meant]))) for area, meant in found]
-                if len({text for _, text in shares}) == 1:
-                    vips[socket(vip, port.port)] = shares[0][1]
+            if port.protocol != protocol:
+                continue
+            for vip in addresses(port):
+                shares = _shares(backends(here, port, vip.version, apart, local=local), affinity)
+                backend_lists = {text for _, text in shares}
+                if len(backend_lists) == 1:
+                    vips[socket(vip, port.port)] = backend_lists.pop()
                 elif shares:
-                    templates[vip.version == 6].add(vip, port.port, shares)
-            for version in node_ports if port.protocol == protocol and port.node_port else ():
-                found = backends(here, port, version, apart)
-                shares = [(area, ",".join(shared([socket(*b) for b in meant]))) for area, meant in found]
-                templates[version == 6].add_node_port(port.node_port, shares)
-        if vips:
-            yield Balancer(made, protocol.lower(), affinity, vips)
-        for one in templates:
-            if one.vips:
-                yield Balancer(f"{made}:ipv{one.family}", protocol.lower(), affinity, one.vips, family=one.family, variables=one.variables)
+                    templates[vip.version].add(vip, port.port, shares)
+            if port.node_port:
+                for family in node_ports:
+                    shares = _shares(backends(here, port, family, apart), affinity)
+                    templates[family].add_node_port(port.node_port, shares)
+        yield from _balancers_with_vips(balancer_name, protocol.lower(), affinity, vips, templates.values())
+
+
+def _shares(backends_by_area: Iterable[tuple[Area, list[Backend]]], affinity: int) -> list[tuple[Area, str]]:
+    """Returns the backends of each area as OVN writes them."""
+    shares = []
+    for area, area_backends in backends_by_area:
+        sockets = [socket(backend.address, backend.port) for backend in area_backends]
+        shares.append((area, ",".join(places(sockets) if affinity else sockets)))
+    return shares
+
+
+def _balancers_with_vips(
+    name: str, protocol: str, affinity: int, vips: Mapping[str, str], templates: Iterable[Template]
+) -> Iterator[Balancer]:
+    """Yields a balancer for the *vips* that are the same on all nodes, and one for each of the *templates*, but none that is empty."""
+    if vips:
+        yield Balancer(name, protocol, affinity, vips)
+    for template in templates:
+        if template.vips:
+            family = template.family
+            yield Balancer(f"{name}:ipv{family}", protocol, affinity, template.vips, family=family, variables=template.variables)
 
 
 def backends(

@@ -95,36 +95,15 @@ class ServicePlugin(Plugin):
     def desired_state(self, obj: Object, view: View) -> Iterable[Contribution]:
         match obj:
             case Cluster():
-                # a group is of all Subnets of a Vpc, so none of them is its owner
-                vpcs = {subnet.spec.vpc or self.cluster.router for subnet in view.list(SUBNETS) if self._has_load_balancers(subnet, view)}
-                groups = {balancer_group(vpc, view, routed=routed) for vpc in vpcs for routed in (False, True)}
-                yield from (Row(group.table, {"name": group.key}) for group in sorted(groups))
+                yield from self._balancer_groups(view)
                 if view.select(SERVICES, "local node ports", "true"):
                     yield from map(rows.own_addresses, clients(view))
             case Subnet():
                 yield from self._subnet(obj, view)
             case SwitchLbRule():
                 yield from self._rule(obj, view)
-            case Service() if self.cluster.non_primary_cni:
-                if obj.is_balanced and LOGICAL_ROUTER in obj.metadata.annotations:
-                    view.warn(f"annotation {LOGICAL_ROUTER}: {OF_OTHER_PLUGIN}", "NotSupported")
             case Service() if obj.is_balanced:
-                found = balancing.targets(model.service_name(obj.metadata), view)
-                vpc = balancing.vpc_of(permitted.allowed_annotations(obj, view, self.cluster), found, view, self.cluster.router)
-                yield rows.vpc_annotation(obj, vpc)
-                yield from rows.subnet_annotations(obj, view.select(SUBNETS, "announced addresses", "true"))
-                for message in permitted.refusals(obj, view, self.cluster):
-                    view.warn(message, NOT_ALLOWED)
-                allowed = partial(permitted.external, view=view, cluster=self.cluster)
-                for balancer in balancing.service_balancers(obj, found, vpc, view, allowed, by_nodes=vpc == self.cluster.router):
-                    yield from rows.balancer_rows(balancer, vpc, view, hairpin_from_vip=self._hairpin_from_vip)
-                if lease := balancing.external_lease(obj, view):
-                    yield from outside.contributions(obj, lease, found, vpc, view, self.cluster.node_switch)
-                else:
-                    for message in client_address_warnings(obj, found, view):
-                        view.warn(message, "ServedInPart")
-                    if vpc != self.cluster.router and (obj.spec.type == "NodePort" or obj.ingress_addresses):
-                        view.warn(f"spec.type: nodes forward no connections into Vpc {vpc}; {INTO_CUSTOM_VPC}", "ServedInPart")
+                yield from self._service(obj, view)
             case Vip():
                 yield from attached(obj, view, partial(self._has_load_balancers, view=view))
             case Namespace():
@@ -158,6 +137,40 @@ class ServicePlugin(Plugin):
     @hookimpl
     def trace(self, packet: Arrival, view: View) -> Iterable[Hop]:
         return trace.hop(packet, view, self.cluster)
+
+    def _balancer_groups(self, view: View) -> Iterator[Row]:
+        """Yields the groups of all Vpcs. A group is of all Subnets of a Vpc, so none of them is its owner."""
+        vpcs = {subnet.spec.vpc or self.cluster.router for subnet in view.list(SUBNETS) if self._has_load_balancers(subnet, view)}
+        groups = set()
+        for vpc in vpcs:
+            groups.add(balancer_group(vpc, view, routed=False))
+            groups.add(balancer_group(vpc, view, routed=True))
+        for group in sorted(groups):
+            yield Row(group.table, {"name": group.key})
+
+    def _service(self, service: Service, view: View) -> Iterator[Contribution]:
+        if self.cluster.non_primary_cni:
+            if LOGICAL_ROUTER in service.metadata.annotations:
+                view.warn(f"annotation {LOGICAL_ROUTER}: {OF_OTHER_PLUGIN}", "NotSupported")
+            return
+        targets = balancing.targets(model.service_name(service.metadata), view)
+        annotations = permitted.allowed_annotations(service, view, self.cluster)
+        vpc = balancing.vpc_of(annotations, targets, view, self.cluster.router)
+        yield rows.vpc_annotation(service, vpc)
+        yield from rows.subnet_annotations(service, view.select(SUBNETS, "announced addresses", "true"))
+        for message in permitted.refusals(service, view, self.cluster):
+            view.warn(message, NOT_ALLOWED)
+        allowed = partial(permitted.external, view=view, cluster=self.cluster)
+        in_default_vpc = vpc == self.cluster.router
+        for balancer in balancing.service_balancers(service, targets, vpc, view, allowed, by_nodes=in_default_vpc):
+            yield from rows.balancer_rows(balancer, vpc, view, hairpin_from_vip=self._hairpin_from_vip)
+        if lease := balancing.external_lease(service, view):
+            yield from outside.contributions(service, lease, targets, vpc, view, self.cluster.node_switch)
+            return
+        for message in client_address_warnings(service, targets, view):
+            view.warn(message, "ServedInPart")
+        if not in_default_vpc and (service.spec.type == "NodePort" or service.ingress_addresses):
+            view.warn(f"spec.type: nodes forward no connections into Vpc {vpc}; {INTO_CUSTOM_VPC}", "ServedInPart")
 
     def _subnet(self, subnet: Subnet, view: View) -> Iterator[Contribution]:
         name, spec = subnet.metadata.name, subnet.spec

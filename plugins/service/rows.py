@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator, Mapping
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import replace
 
 from ovnloom.plugins.service.affinity import CLIENT
@@ -17,6 +17,7 @@ from ovnloom.plugins.service.model import (
     VPC,
     ClientIp,
     Service,
+    ServicePort,
     SwitchLbRule,
 )
 from ovnloom.plugins.service.template import node_address
@@ -116,25 +117,40 @@ def _announced_in(subnet: Subnet, service: Service) -> tuple[str, ...]:
 
 
 def rule_balancers(rule: SwitchLbRule, found: Iterable[Target], vpc: str, leases: Mapping[str, AddressLease]) -> Iterator[Balancer]:
-    """*leases*: by Subnet, the address from which the health of its backends is asked for."""
-    here = [t for t in found if t.vpc in ("", vpc)]
-    probes = {
-        str(t.address): f"{t.lease.port}:{probe_lease.v4}"
-        for t in here
-        if t.lease and t.address.version == 4 and (probe_lease := leases.get(t.lease.subnet)) and probe_lease.v4
-    }
-    if any(t.address.version == 4 and str(t.address) not in probes for t in here if t.ready):
-        probes = {}  # OVN gives a backend without a health check no traffic if others have one
-    addresses, ports = rule.addresses, rule.ports
+    """Yields the balancers of *rule*. *leases*: by Subnet, the address from which the health of its backends is asked for."""
+    targets = [target for target in found if target.vpc in ("", vpc)]
+    probes = _probes(targets, leases)
+    addresses = rule.addresses
+    ports = rule.ports
     affinity = ClientIp().timeout_seconds if rule.spec.session_affinity == "ClientIP" else 0
-    for built in build_balancers(f"switch-lb-rule:{rule.metadata.name}", ports, lambda port: addresses, here, affinity):
+    for plain in build_balancers(f"switch-lb-rule:{rule.metadata.name}", ports, lambda port: addresses, targets, affinity):
         # A selected pod that shuts down may finish its connections.
-        made = replace(built, cuts_connections=bool(rule.spec.endpoints), routed=rule.for_router)
-        if probes and made.protocol in ("tcp", "udp"):
-            own = [p for p in ports if p.protocol.lower() == made.protocol]
-            yield replace(made, checked=tuple(socket(a, p.port) for p in own for a in addresses if a.version == 4), probes=probes)
-        else:
-            yield made
+        balancer = replace(plain, cuts_connections=bool(rule.spec.endpoints), routed=rule.for_router)
+        if probes and balancer.protocol in ("tcp", "udp"):
+            checked = tuple(_ipv4_vips(addresses, ports, balancer.protocol))
+            balancer = replace(balancer, checked=checked, probes=probes)
+        yield balancer
+
+
+def _probes(targets: Iterable[Target], leases: Mapping[str, AddressLease]) -> dict[str, str]:
+    """Returns ``ip_port_mappings``: the port of each IPv4 backend, and the address from which its health is asked for."""
+    ipv4_targets = [target for target in targets if target.address.version == 4]
+    probes = {}
+    for target in ipv4_targets:
+        if target.lease is None:
+            continue
+        source = leases.get(target.lease.subnet)
+        if source and source.v4:
+            probes[str(target.address)] = f"{target.lease.port}:{source.v4}"
+    if any(target.ready and str(target.address) not in probes for target in ipv4_targets):
+        return {}  # OVN gives a backend without a health check no traffic if others have one
+    return probes
+
+
+def _ipv4_vips(addresses: Sequence[Address], ports: Iterable[ServicePort], protocol: str) -> Iterator[str]:
+    for port in ports:
+        if port.protocol.lower() == protocol:
+            yield from (socket(address, port.port) for address in addresses if address.version == 4)
 
 
 def health_check_replies(subnet: str) -> Row:
