@@ -70,36 +70,51 @@ class InterconnectPlugin(Plugin):
 
     @hookimpl
     def explain(self, obj: Object, view: View) -> Iterable[str]:
-        lease = view.address_of(obj) if isinstance(obj, Pod) else None
-        name = obj.metadata.name if isinstance(obj, Subnet) else lease.subnet if lease else ""
-        subnet, config_map = view.applied_subnet(name) if name else None, self._enabled_config(view)
+        name = _subnet_name(obj, view)
+        subnet = view.applied_subnet(name) if name else None
+        config_map = self._enabled_config(view)
         if subnet is None or config_map is None or name == self.cluster.node_switch:
             return
-        if errors := list(model.errors(config_map.data, self.cluster.tunnel_type)):
-            yield from (f"other clusters: ConfigMap {CONFIG_NAME} is not applied: {error}" for error in errors)
+        errors = list(model.errors(config_map.data, self.cluster.tunnel_type))
+        for error in errors:
+            yield f"other clusters: ConfigMap {CONFIG_NAME} is not applied: {error}"
+        if errors:
             return
-        config, status = model.parse(config_map.data), self._status(view)
-        yield from (f"other clusters: {problem}" for problem in status.problems)
-        if not _has_joined(config, status):
-            yield f"other clusters: this one has not joined them yet; see the Events of ConfigMap {CONFIG_NAME}"
-        elif subnet.spec.vpc not in ("", self.cluster.router):
-            yield f"other clusters are not reachable from Vpc {subnet.spec.vpc}, only from {self.cluster.router}"
-        elif not config.auto_route:
-            yield f"other clusters are reached by static routes only: auto-route is off in ConfigMap {CONFIG_NAME}"
-        elif not routes.is_advertised(subnet, self.cluster):
-            why = "it has disableInterConnection" if subnet.spec.disable_inter_connection else "the Vpc's router does not route it"
-            yield f"Subnet {name} is not advertised to other clusters: {why}"
+        config = model.parse(config_map.data)
+        status = self._status(view)
+        for problem in status.problems:
+            yield f"other clusters: {problem}"
+        if why := self._why_not_advertised(subnet, config, status):
+            yield why
         else:
-            local = routes.local_networks(view, self.cluster, status)
-            decisions = list(routes.decide(status.routes, local, self.config.remote_blocks))
-            reached = ", ".join(f"{one.block} ({one.route.zone})" for one in decisions if not one.refusal)
-            yield f"Subnet {name} is advertised to other clusters, and it has routes to {reached or 'none of them'}"
-            yield from (_refusal_message(one) for one in decisions if one.refusal)
+            yield from self._explain_routes(name, status, view)
 
     @hookimpl
     def commands(self) -> Mapping[str, Callable[..., None]]:
         commands = Commands(self.config, self.cluster)
         return {"controller": commands.controller, "certificate": commands.certificate, "forget": commands.forget}
+
+    def _why_not_advertised(self, subnet: Subnet, config: Config, status: Status) -> str:
+        """Returns why *subnet* exchanges no routes with other clusters; empty if it does."""
+        if not _has_joined(config, status):
+            return f"other clusters: this one has not joined them yet; see the Events of ConfigMap {CONFIG_NAME}"
+        if subnet.spec.vpc not in ("", self.cluster.router):
+            return f"other clusters are not reachable from Vpc {subnet.spec.vpc}, only from {self.cluster.router}"
+        if not config.auto_route:
+            return f"other clusters are reached by static routes only: auto-route is off in ConfigMap {CONFIG_NAME}"
+        if not routes.is_advertised(subnet, self.cluster):
+            why = "it has disableInterConnection" if subnet.spec.disable_inter_connection else "the Vpc's router does not route it"
+            return f"Subnet {subnet.metadata.name} is not advertised to other clusters: {why}"
+        return ""
+
+    def _explain_routes(self, subnet_name: str, status: Status, view: View) -> Iterator[str]:
+        local = routes.local_networks(view, self.cluster, status)
+        decisions = list(routes.decide(status.routes, local, self.config.remote_blocks))
+        reached = ", ".join(f"{decision.block} ({decision.route.zone})" for decision in decisions if not decision.refusal)
+        yield f"Subnet {subnet_name} is advertised to other clusters, and it has routes to {reached or 'none of them'}"
+        for decision in decisions:
+            if decision.refusal:
+                yield _refusal_message(decision)
 
     def _enabled_config(self, view: View) -> ConfigMap | None:
         config_map = view.get(CONFIG_MAPS, CONFIG_NAME, self.cluster.namespace)
@@ -164,6 +179,14 @@ class InterconnectPlugin(Plugin):
                 view.warn(_refusal_message(decision), "RouteConflict")
             else:
                 yield rows.learned_route(router, decision)
+
+
+def _subnet_name(obj: Object, view: View) -> str:
+    """Returns the name of a Subnet, or of the Subnet that a Pod is in; empty for anything else."""
+    if isinstance(obj, Subnet):
+        return obj.metadata.name
+    lease = view.address_of(obj) if isinstance(obj, Pod) else None
+    return lease.subnet if lease else ""
 
 
 def _has_joined(config: Config, status: Status) -> bool:

@@ -50,32 +50,63 @@ def is_advertised(subnet: Subnet, cluster: ClusterConfig) -> bool:
 
 
 def local_networks(view: View, cluster: ClusterConfig, status: Status) -> LocalNetworks:
-    subnets = []
+    subnets = list(_subnet_blocks(view, cluster))
+    transit = list(_transit_blocks(status))
+    in_use = [*transit, *_owned_blocks(cluster.service_cidr, "the Services")]
+    for node in view.list(NODES):
+        in_use += _owned_blocks(",".join(node.internal_ips), f"node {node.metadata.name}")
+    vpc = view.get(VPCS, cluster.router)
+    if vpc is None:
+        return LocalNetworks(subnets, [], in_use, [])
+    routed: list[LocalBlock] = []
+    unadvertised: list[LocalBlock] = []
+    advertised = [local for local in subnets if local.advertised]
+    for route in vpc.spec.static_routes:
+        behind_pod = _leads_into(route, advertised)
+        destinations = [LocalBlock(block, f"a static route of Vpc {cluster.router}", behind_pod) for block in _destinations(route)]
+        if _leads_into(route, transit):
+            unadvertised += destinations
+        else:
+            routed += destinations
+    for peering in vpc.spec.vpc_peerings:
+        link = _owned_blocks(peering.local_connect_ip, f"a peering of Vpc {cluster.router}")
+        unadvertised += link
+        in_use += link
+        in_use += _subnets_behind(peering, vpc.spec.static_routes, view)
+    return LocalNetworks(subnets, routed, in_use, unadvertised)
+
+
+def _subnet_blocks(view: View, cluster: ClusterConfig) -> Iterator[LocalBlock]:
+    """Yields the blocks of the Subnets that are or may be attached to the default Vpc's router."""
     for written in view.list(SUBNETS):
         # One that is not applied yet counts, too, so that it is on the deny list before its router port exists.
         subnet = view.applied_subnet(written.metadata.name) or written
         if subnet.spec.vpc in ("", cluster.router) or subnet.spec.vlan:
-            subnets += [LocalBlock(block, f"Subnet {subnet.metadata.name}", is_advertised(subnet, cluster)) for block in subnet.blocks]
-    transit = [LocalBlock(net.network(one), f"transit switch {switch.name}") for switch in status.switches for one in switch.addresses]
-    in_use = [*transit, *(LocalBlock(block, "the Services") for block in _blocks(cluster.service_cidr))]
-    for node in view.list(NODES):
-        in_use += [LocalBlock(block, f"node {node.metadata.name}") for block in _blocks(",".join(node.internal_ips))]
-    routed, unadvertised = list[LocalBlock](), list[LocalBlock]()
-    if vpc := view.get(VPCS, cluster.router):
-        for route in vpc.spec.static_routes:
-            hops = _blocks(route.next_hop_ip)
-            behind_pod = any(local.advertised and local.block.covers(hop) for local in subnets for hop in hops)
-            to_other_cluster = any(local.block.covers(hop) for local in transit for hop in hops)
-            for block in _blocks(route.cidr) if route.policy != "policySrc" else ():
-                if block.prefix:  # ovn-ic advertises no default route
-                    (unadvertised if to_other_cluster else routed).append(
-                        LocalBlock(block, f"a static route of Vpc {cluster.router}", behind_pod)
-                    )
-        for peering in vpc.spec.vpc_peerings:
-            link = [LocalBlock(block, f"a peering of Vpc {cluster.router}") for block in _blocks(peering.local_connect_ip)]
-            unadvertised += link
-            in_use += [*link, *_subnets_behind(peering, vpc.spec.static_routes, view)]
-    return LocalNetworks(subnets, routed, in_use, unadvertised)
+            for block in subnet.blocks:
+                yield LocalBlock(block, f"Subnet {subnet.metadata.name}", is_advertised(subnet, cluster))
+
+
+def _transit_blocks(status: Status) -> Iterator[LocalBlock]:
+    for switch in status.switches:
+        for address in switch.addresses:
+            yield LocalBlock(net.network(address), f"transit switch {switch.name}")
+
+
+def _owned_blocks(text: str, owner: str) -> list[LocalBlock]:
+    return [LocalBlock(block, owner) for block in _blocks(text)]
+
+
+def _leads_into(route: StaticRoute, networks: Iterable[LocalBlock]) -> bool:
+    """Returns whether a next hop of *route* is in one of *networks*."""
+    hops = _blocks(route.next_hop_ip)
+    return any(any(map(network.block.covers, hops)) for network in networks)
+
+
+def _destinations(route: StaticRoute) -> list[net.Network]:
+    """Returns the blocks that ovn-ic would advertise for *route*."""
+    if route.policy == "policySrc":
+        return []
+    return [block for block in _blocks(route.cidr) if block.prefix]  # ovn-ic advertises no default route
 
 
 def _subnets_behind(peering: Peering, static_routes: Iterable[StaticRoute], view: View) -> Iterator[LocalBlock]:

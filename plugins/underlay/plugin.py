@@ -28,6 +28,7 @@ from ovnloom.sdk import (
     NODES,
     PODS,
     SUBNETS,
+    AddressLease,
     AddressRequest,
     Annotations,
     Cluster,
@@ -52,6 +53,7 @@ from ovnloom.sdk import (
     hookimpl,
     ip_object,
     key_of,
+    net,
     older_first,
     recorded_ip_object,
     shown,
@@ -220,41 +222,49 @@ class UnderlayPlugin(Plugin):
 
     def _subnet_state(self, subnet: Subnet, view: View) -> Iterator[Contribution]:
         name = subnet.metadata.name
-        vlan, applied = view.get(VLANS, subnet.spec.vlan), view.applied_subnet(name)
+        vlan = view.get(VLANS, subnet.spec.vlan)
+        applied = view.applied_subnet(name)
         if vlan is None or applied is None or not in_ovn(subnet.spec.provider):
             return
         if subnet.metadata.deletion_timestamp and not view.addresses_in_use(name):
             return
         yield rows.localnet(applied, vlan)
-        for other in view.select(SUBNETS, "vlan", subnet.spec.vlan) if applied.spec.private else ():
-            if other.metadata.name != name and any(own.overlaps(block) for own in applied.blocks for block in other.blocks):
-                view.warn(
-                    f"spec.private: admits the whole CIDR, so also the Pods of Subnet {other.metadata.name}, which shares it on this Vlan; "
-                    "give each its own CIDR, or use NetworkPolicies",
-                    "NotIsolated",
-                )
-        port = interconnection_port(applied.spec.vpc, name)
-        if (lease := view.lease(port)) is None or lease.uid != subnet.metadata.uid:
-            yield from rows.routed_to_pods(applied) if applied.routed_by_vpc else ()
-            yield from _mtu_check(applied, vlan, view) if applied.routed_by_vpc and not applied.spec.mtu else ()  # else: plugin subnet
-            return
+        if applied.spec.private:
+            _warn_of_shared_cidr(applied, subnet.spec.vlan, view)
+        lease = view.lease(interconnection_port(applied.spec.vpc, name))
+        if lease and lease.uid == subnet.metadata.uid:
+            yield from self._interconnection_state(applied, vlan, lease, view)
+        elif applied.routed_by_vpc:
+            yield from rows.routed_to_pods(applied)
+            if not applied.spec.mtu:  # else: plugin subnet
+                yield from _mtu_check(applied, vlan, view)
+
+    def _interconnection_state(self, subnet: Subnet, vlan: Vlan, lease: AddressLease, view: View) -> Iterator[Contribution]:
+        """Yields what connects the applied *subnet* to its Vpc's router, which has *lease* in it (``u2oInterconnection``)."""
+        port = lease.port
         ip = view.get(IPS, port)
-        lease = replace_struct(lease, mac=router_mac(port, ip.spec.mac_address if ip else ""))
-        owner: Mapping[str, object] = {"apiVersion": SUBNETS.api_version, "kind": SUBNETS.kind, "name": name, "uid": subnet.metadata.uid}
+        recorded_mac = ip.spec.mac_address if ip else ""
+        lease = replace_struct(lease, mac=router_mac(port, recorded_mac))
+        owner = {"apiVersion": SUBNETS.api_version, "kind": SUBNETS.kind, "name": subnet.metadata.name, "uid": lease.uid}
         yield ip_object(lease, pod=port, namespace="default", node="", owners=(owner,))
-        interconnection = rows.Interconnection(applied, view.subnet_ports(applied), lease, applied.spec.vpc == self.cluster.router)
+        in_default_vpc = subnet.spec.vpc == self.cluster.router
+        interconnection = rows.Interconnection(subnet, view.subnet_ports(subnet), lease, in_default_vpc)
         yield from interconnection.router_port()
-        yield from _mtu_check(applied, vlan, view)
-        yield from rows.routed_to_pods(applied, lease.mac)
+        yield from _mtu_check(subnet, vlan, view)
+        yield from rows.routed_to_pods(subnet, lease.mac)
         # The router of another Vpc is only on the nodes of its pods, so the chosen node might not have it.
-        nodes = view.list(CONDITIONED_NODES) if interconnection.in_default_vpc else ()
-        connected = (node for node in nodes if node.ready and report_of(node, vlan.network).ready)
-        if answering := min(connected, key=lambda node: (bool(why_node_is_cut_off(node, vlan.network)), node.metadata.name), default=None):
+        answering = _node_that_answers_arp(vlan.network, view) if in_default_vpc else None
+        if answering:
             yield from interconnection.one_arp_reply(view.node_port(answering))
-        overlays = [other for other in view.select(SUBNETS, "vpc", applied.spec.vpc) if other.routed_by_vpc]
-        overlay_blocks = [block for other in overlays for block in other.blocks]
+        overlays = [other for other in view.select(SUBNETS, "vpc", subnet.spec.vpc) if other.routed_by_vpc]
+        overlay_blocks: list[net.Network] = []
+        for overlay in overlays:
+            overlay_blocks += overlay.blocks
         yield from return_paths(overlays, view, self.cluster)  # its pods ask a hostPort by the VLAN, and the router would answer directly
-        yield from interconnection.policies([address for node in view.list(NODES) for address in node.internal_ips], overlay_blocks)
+        node_addresses: list[str] = []
+        for node in view.list(NODES):
+            node_addresses += node.internal_ips
+        yield from interconnection.policies(node_addresses, overlay_blocks)
 
     def _pod_state(self, pod: Pod, view: View) -> Iterator[Contribution]:
         """Annotates the pod with its VLAN and ProviderNetwork, and adds it to the address set of its Subnet's pods."""
@@ -344,6 +354,24 @@ def conflicting_vlan(vlan: Vlan, view: View) -> Vlan | None:
     same_id = view.select(VLANS, "network and id", f"{vlan.network} {vlan.tag}") if vlan.tag else ()
     oldest = min(same_id, key=older_first, default=vlan)
     return None if oldest.metadata.name == vlan.metadata.name else oldest
+
+
+def _warn_of_shared_cidr(private: Subnet, vlan_name: str, view: View) -> None:
+    for other in view.select(SUBNETS, "vlan", vlan_name):
+        if other.metadata.name == private.metadata.name:
+            continue
+        if any(any(map(block.overlaps, other.blocks)) for block in private.blocks):
+            view.warn(
+                f"spec.private: admits the whole CIDR, so also the Pods of Subnet {other.metadata.name}, which shares it on this Vlan; "
+                "give each its own CIDR, or use NetworkPolicies",
+                "NotIsolated",
+            )
+
+
+def _node_that_answers_arp(network: str, view: View) -> Node | None:
+    """Returns the first ready node in the ProviderNetwork *network*, if possible one that is not cut off from it."""
+    connected = (node for node in view.list(CONDITIONED_NODES) if node.ready and report_of(node, network).ready)
+    return min(connected, key=lambda node: (bool(why_node_is_cut_off(node, network)), node.metadata.name), default=None)
 
 
 def _node_condition(node: Node, network: str) -> Mapping[str, object]:

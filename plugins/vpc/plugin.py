@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import replace
 
 from ovnloom.plugins.vpc import bfd, default_gateway, explain, external, model, peerings, ports, rows, shared_vlans, source_routes
@@ -29,12 +29,14 @@ from ovnloom.sdk import (
     Object,
     Plugin,
     Problem,
+    Row,
     RowKey,
     Subnet,
     View,
     Warn,
     hookimpl,
     key_of,
+    net,
 )
 from ovnloom.sdk.forwarded import PEERED_VPCS, SUBNETS_BY_BALANCING
 from ovnloom.sdk.names import in_ovn
@@ -157,34 +159,38 @@ class VpcPlugin(Plugin):
             yield model.in_use_message(obj, subnets)
 
     def _routing(self, vpc: Vpc, subnets: Sequence[Subnet], external_ports: Sequence[ExternalPort], view: View) -> Iterable[Contribution]:
-        """Static routes, policies, and the BFD sessions of both."""
-        name, is_default = vpc.metadata.name, vpc.metadata.name == self.cluster.router
+        """Yields static routes, policies, and the BFD sessions of both."""
+        name = vpc.metadata.name
+        is_default = name == self.cluster.router
         join = view.applied_subnet(self.cluster.node_switch) if is_default else None
-        requested = {route.next_hop_ip: bfd.session(route.next_hop_ip, external_ports) for route in vpc.spec.static_routes if route.bfd_id}
-        sessions = {hop: session for hop, session in requested.items() if session}
-        yield from (*sessions.values(), *bfd.gateway_sessions(vpc, external_ports))
+        sessions = _bfd_sessions_of_routes(vpc, external_ports)
+        yield from sessions.values()
+        yield from bfd.gateway_sessions(vpc, external_ports)
+
         tables = {subnet.spec.route_table for subnet in subnets}
-        routes = list(rows.routes(vpc, join, tables, {hop: row.key for hop, row in sessions.items()}))
-        routed = [applied for subnet in subnets if subnet.on_router and (applied := view.applied_subnet(subnet.metadata.name))]
-        connected = [external_port.subnet for external_port in external_ports if external.gateways(external_port, view)]
-        networks = [*(block for subnet in (*routed, *connected) for block in subnet.blocks), *peerings.networks(vpc)]
+        session_keys = {hop: session.key for hop, session in sessions.items()}
+        routes = list(rows.routes(vpc, join, tables, session_keys))
+        routed = list(_applied_on_router(subnets, view))
+        networks = _port_networks(vpc, routed, external_ports, view)
         if not is_default:
-            ecmp_rows = {subnet.metadata.name: list(bfd.ecmp_routes(vpc, subnet, external_ports, view)) for subnet in routed}
-            yield from (row for subnet_rows in ecmp_rows.values() for row in subnet_rows if row.table == "BFD")
-            routes += (row for subnet_rows in ecmp_rows.values() for row in subnet_rows if row.table != "BFD")
-            routes += rows.routes_to_gateways(vpc, [subnet for subnet in routed if not ecmp_rows[subnet.metadata.name]], networks)
+            for row in _default_routes_of_subnets(vpc, routed, external_ports, networks, view):
+                if row.table == "BFD":
+                    yield row
+                else:
+                    routes.append(row)
+
         routing = source_routes.Routing(routes, networks)
         yield from routing.routes
         yield from routing.policies(name, routed)
-        own_addresses = [gateway for subnet in routed if subnet.routed_by_vpc for gateway in subnet.spec.gateway.split(",")]
-        own_addresses += (str(side.address) for peering in vpc.spec.vpc_peerings for side in peerings.local_addresses(peering))
-        yield from rows.dead_ends(name, routing.without_default_route(external.families_of_errors(external_ports, view)), own_addresses)
+        without_default_route = routing.without_default_route(external.families_of_errors(external_ports, view))
+        yield from rows.dead_ends(name, without_default_route, _router_addresses(vpc, routed))
         yield from rows.policies(vpc, source_routes.CHAIN if routing.hiding else "")
-        rerouted = [hop for policy in vpc.spec.policy_routes if policy.action == "reroute" for hop in policy.next_hops]
-        # the plugin underlay adds the routes to these
-        underlay = {hop for subnet in subnets if subnet.on_router and not subnet.routed_by_vpc for hop in subnet.spec.gateway.split(",")}
-        yield from rows.host_routes(name, (*rerouted, *(route.next_hop for route in routing.hiding)), underlay)
-        if rerouted:
+
+        reroute_hops = _reroute_hops(vpc)
+        source_route_hops = [route.next_hop for route in routing.hiding]
+        # the plugin underlay adds the routes to its gateways
+        yield from rows.host_routes(name, [*reroute_hops, *source_route_hops], except_to=_underlay_gateways(subnets))
+        if reroute_hops:
             yield from return_paths(subnets, view, self.cluster)
 
     def _why_no_router(self, subnet: Subnet, view: View) -> str:
@@ -227,6 +233,74 @@ class VpcPlugin(Plugin):
     def _default_vpc(self) -> ManagedObject:
         manifest = {"apiVersion": VPCS.api_version, "kind": VPCS.kind, "metadata": {"name": self.cluster.router}, "spec": {}}
         return ManagedObject(Key(VPCS.resource, "", self.cluster.router), manifest, create_only=True)
+
+
+def _bfd_sessions_of_routes(vpc: Vpc, external_ports: Sequence[ExternalPort]) -> dict[str, Row]:
+    """Returns the sessions of the static routes with a ``bfdId``, by next hop."""
+    sessions = {}
+    for route in vpc.spec.static_routes:
+        session = bfd.session(route.next_hop_ip, external_ports) if route.bfd_id else None
+        if session:
+            sessions[route.next_hop_ip] = session
+    return sessions
+
+
+def _applied_on_router(subnets: Iterable[Subnet], view: View) -> Iterator[Subnet]:
+    for subnet in subnets:
+        applied = view.applied_subnet(subnet.metadata.name) if subnet.on_router else None
+        if applied:
+            yield applied
+
+
+def _port_networks(vpc: Vpc, routed: Iterable[Subnet], external_ports: Iterable[ExternalPort], view: View) -> list[net.Network]:
+    """Returns the networks in which the router has a port: its Subnets, external Subnets with a gateway node, and peerings."""
+    connected = [external_port.subnet for external_port in external_ports if external.gateways(external_port, view)]
+    networks: list[net.Network] = []
+    for subnet in (*routed, *connected):
+        networks += subnet.blocks
+    networks += peerings.networks(vpc)
+    return networks
+
+
+def _default_routes_of_subnets(
+    vpc: Vpc, routed: Iterable[Subnet], external_ports: Sequence[ExternalPort], networks: Sequence[net.Network], view: View
+) -> list[Row]:
+    """Returns the ECMP routes of a custom Vpc with their BFD sessions, and the fallback routes of the Subnets that have none."""
+    ecmp_rows: list[Row] = []
+    without_ecmp = []
+    for subnet in routed:
+        subnet_rows = list(bfd.ecmp_routes(vpc, subnet, external_ports, view))
+        ecmp_rows += subnet_rows
+        if not subnet_rows:
+            without_ecmp.append(subnet)
+    return [*ecmp_rows, *rows.routes_to_gateways(vpc, without_ecmp, networks)]
+
+
+def _router_addresses(vpc: Vpc, routed: Iterable[Subnet]) -> list[str]:
+    """Returns the router's own addresses in its Subnets and peerings."""
+    addresses: list[str] = []
+    for subnet in routed:
+        if subnet.routed_by_vpc:
+            addresses += subnet.spec.gateway.split(",")
+    for peering in vpc.spec.vpc_peerings:
+        addresses += [str(side.address) for side in peerings.local_addresses(peering)]
+    return addresses
+
+
+def _reroute_hops(vpc: Vpc) -> list[str]:
+    hops: list[str] = []
+    for policy in vpc.spec.policy_routes:
+        if policy.action == "reroute":
+            hops += policy.next_hops
+    return hops
+
+
+def _underlay_gateways(subnets: Iterable[Subnet]) -> set[str]:
+    gateways: set[str] = set()
+    for subnet in subnets:
+        if subnet.on_router and not subnet.routed_by_vpc:
+            gateways.update(subnet.spec.gateway.split(","))
+    return gateways
 
 
 def _has_port(router: str, other: str, view: View) -> bool:

@@ -44,32 +44,59 @@ def routes(
 
 
 def routes_to_gateways(vpc: Vpc, subnets: Iterable[Subnet], port_networks: Sequence[Network]) -> Iterator[Row]:
-    """Fallback routes of a custom Vpc to its Subnets' gateways. Without a route OVN would drop a packet before policies see it.
+    """Yields the fallback routes of a custom Vpc to its Subnets' gateways. Without a route OVN would drop a packet before policies see it.
 
     As in Kube-OVN, there is one source route for each block. But OVN prefers the longer prefix, whether of source or destination, so these
     would win over a route to a larger network, such as a default route, and over a port in one (*port_networks*). In that case one default
     route replaces them, unless the Vpc has a usable one.
     """
-    name, by_table = vpc.metadata.name, dict[tuple[str, int], list[tuple[Network, str]]]()
+    name = vpc.metadata.name
+    routes_by_table: dict[str, list[StaticRoute]] = {}
+    for route in vpc.spec.static_routes:
+        routes_by_table.setdefault(route.route_table, []).append(route)
+    connected = NetworkSet(port_networks)
+    port_prefix_lengths = {(network.version, network.prefix) for network in port_networks}
+    for (table, version), gateways in _gateways_by_table(subnets).items():
+        static_routes = routes_by_table.get(table, [])
+        longest_source = max(block.prefix for block, _ in gateways)
+        if _shortest_destination(static_routes, port_prefix_lengths, version) >= longest_source:
+            yield from _source_routes(name, table, gateways, static_routes)
+        elif not _has_usable_default_route(static_routes, version, connected):
+            _, first_gateway = gateways[0]
+            yield _route(name, "dst-ip", DEFAULT_ROUTES[version], first_gateway, table)
+
+
+def _gateways_by_table(subnets: Iterable[Subnet]) -> dict[tuple[str, int], list[tuple[Network, str]]]:
+    """Returns each block with its gateway, by route table and IP version. Those whose gateway is the router come first."""
+    gateways: dict[tuple[str, int], list[tuple[Network, str]]] = {}
     for subnet in sorted(subnets, key=lambda subnet: (not subnet.routed_by_vpc, subnet.metadata.name)):
         for block, gateway in zip(subnet.blocks, subnet.spec.gateway.split(","), strict=False):
             if gateway:
-                by_table.setdefault((subnet.spec.route_table, block.version), []).append((block, gateway))
-    static_routes: dict[str, list[StaticRoute]] = {}
-    for route in vpc.spec.static_routes:
-        static_routes.setdefault(route.route_table, []).append(route)
-    connected, port_prefix_lengths = NetworkSet(port_networks), {(network.version, network.prefix) for network in port_networks}
-    for (table, version), gateways in by_table.items():
-        routes_in_table = static_routes.get(table, [])
-        networks = [block_of(route.cidr) for route in routes_in_table if ROUTE_POLICIES[route.policy] == "dst-ip"]
-        lengths = {network.prefix for network in networks if network.version == version}
-        lengths |= {prefix for family, prefix in port_prefix_lengths if family == version}
-        if min(lengths, default=0) >= max(block.prefix for block, _ in gateways):
-            by_source = {block_of(route.cidr) for route in routes_in_table if ROUTE_POLICIES[route.policy] == "src-ip"}
-            unrouted = ((block, gateway) for block, gateway in gateways if not any(source.covers(block) for source in by_source))
-            yield from (_route(name, "src-ip", str(block), gateway, table) for block, gateway in unrouted)
-        elif not any(destination(route.cidr) == DEFAULT_ROUTES[version] and route.next_hop_ip in connected for route in routes_in_table):
-            yield _route(name, "dst-ip", DEFAULT_ROUTES[version], gateways[0][1], table)
+                gateways.setdefault((subnet.spec.route_table, block.version), []).append((block, gateway))
+    return gateways
+
+
+def _shortest_destination(static_routes: Iterable[StaticRoute], port_prefix_lengths: Iterable[tuple[int, int]], version: int) -> int:
+    """Returns the shortest prefix length of the IP *version* that a route or a port leads to; 0 if there is none."""
+    lengths = {block.prefix for block in _blocks_with_policy(static_routes, "dst-ip") if block.version == version}
+    lengths |= {prefix for family, prefix in port_prefix_lengths if family == version}
+    return min(lengths, default=0)
+
+
+def _source_routes(router: str, table: str, gateways: Iterable[tuple[Network, str]], static_routes: Iterable[StaticRoute]) -> Iterator[Row]:
+    """Yields a route from each block to its gateway, unless a source route of the Vpc covers the block."""
+    sources = _blocks_with_policy(static_routes, "src-ip")
+    for block, gateway in gateways:
+        if not any(source.covers(block) for source in sources):
+            yield _route(router, "src-ip", str(block), gateway, table)
+
+
+def _blocks_with_policy(static_routes: Iterable[StaticRoute], policy: str) -> set[Network]:
+    return {block_of(route.cidr) for route in static_routes if ROUTE_POLICIES[route.policy] == policy}
+
+
+def _has_usable_default_route(static_routes: Iterable[StaticRoute], version: int, connected: NetworkSet) -> bool:
+    return any(destination(route.cidr) == DEFAULT_ROUTES[version] and route.next_hop_ip in connected for route in static_routes)
 
 
 def dead_ends(router: str, tables: Iterable[tuple[str, int]], own_addresses: Sequence[str]) -> Iterator[Row]:
