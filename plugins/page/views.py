@@ -108,12 +108,27 @@ def _namespace(cluster: Cluster, name: str) -> View:
 
 
 def _network(cluster: Cluster) -> View:
-    cards = {card.id: card for kind in (*NETWORK_KINDS, NODES) for card in items(cluster, kind)}
+    cards = _network_cards(cluster)
     links = [link for link in _links(cluster) if cards.keys() >= set(link)][:MAX_ITEMS]
     sections = [one for kind in (NODES, *NETWORK_KINDS) for one in _section(f"{kind.kind}s", items(cluster, kind))]
     note = "From each Vpc to its Subnets, gateways and physical networks" if cards else "You may not list Vpcs, Subnets or Nodes."
-    drawn = [cards[end] for end in sorted({end for link in links for end in link})]
-    return View(Item("network", "Network", "Topology", note=note), sections=sections, map=drawn, links=links)
+    return View(Item("network", "Network", "Topology", note=note), sections=sections, map=_linked_cards(cards, links), links=links)
+
+
+def _network_cards(cluster: Cluster) -> dict[str, Item]:
+    """Returns all cards that the topology can have, by id."""
+    cards = {}
+    for kind in (*NETWORK_KINDS, NODES):
+        for card in items(cluster, kind):
+            cards[card.id] = card
+    return cards
+
+
+def _linked_cards(cards: Mapping[str, Item], links: Iterable[tuple[str, str]]) -> list[Item]:
+    ends: set[str] = set()
+    for link in links:
+        ends.update(link)
+    return [cards[end] for end in sorted(ends)]
 
 
 def _links(cluster: Cluster) -> Iterator[tuple[str, str]]:
@@ -128,30 +143,49 @@ def _links(cluster: Cluster) -> Iterator[tuple[str, str]]:
 
 
 def _details(cluster: Cluster, card: Item, obj: Object) -> View:
-    shown, pods = View(card), list[Pod]()
+    details = View(card)
     match obj:
         case Pod():
-            shown.facts, shown.sections = [fact for fact in _ports(cluster, obj) if fact[1]], [*_selecting(cluster, obj)]
+            details.facts = [(label, text, link) for label, text, link in _ports(cluster, obj) if text]
+            details.sections = list(_selecting(cluster, obj))
         case Service():
-            shown.facts = [("Type", obj.spec.type, ""), *(("External address", one.ip, "") for one in obj.status.load_balancer.ingress)]
-            shown.facts += [("Port", f"{port.port}/{port.protocol.lower()} → {port.target_port}", "") for port in obj.spec.ports]
-            pods = [pod for pod in cluster.all(PODS, card.namespace) if _selects(obj, pod.metadata.labels)]
+            details.facts = list(_service_facts(obj))
         case Policy():
-            shown.manifest = _manifest(card, msgspec.json.decode(obj.spec))
-            pods = [pod for pod in cluster.all(PODS, card.namespace) if _selects(obj, pod.metadata.labels)]
-        case Node():
-            pods = [pod for pod in cluster.all(PODS) if pod.spec.node_name == card.name]
+            details.manifest = _manifest(card, msgspec.json.decode(obj.spec))
         case Resource():
-            shown.manifest = _manifest(card, obj.spec)
-            cards = {one.id: one for kind in (*NETWORK_KINDS, NODES) for one in items(cluster, kind)}
-            shown.links = [link for link in _links(cluster) if card.id in link and cards.keys() >= set(link)][:MAX_ITEMS]
-            shown.map = [cards[end] for end in sorted({end for link in shown.links for end in link})]
+            details.manifest = _manifest(card, obj.spec)
+            details.map, details.links = _neighbourhood(cluster, card)
             if card.kind in (SUBNETS.kind, POOLS.kind):
-                shown.facts = [("Addresses", "Who has which", f"addresses/{card.id}")]
-            if card.kind == SUBNETS.kind:
-                pods = [pod for pod in cluster.all(PODS) if pod.metadata.annotations.get(names.LOGICAL_SWITCH) == card.name]
-    shown.sections += _section("Pods", _cards(cluster, pods))
-    return shown
+                details.facts = [("Addresses", "Who has which", f"addresses/{card.id}")]
+    details.sections += _section("Pods", _cards(cluster, _pods_of(cluster, card, obj)))
+    return details
+
+
+def _service_facts(service: Service) -> Iterator[Fact]:
+    yield "Type", service.spec.type, ""
+    for ingress in service.status.load_balancer.ingress:
+        yield "External address", ingress.ip, ""
+    for port in service.spec.ports:
+        yield "Port", f"{port.port}/{port.protocol.lower()} → {port.target_port}", ""
+
+
+def _neighbourhood(cluster: Cluster, card: Item) -> tuple[list[Item], list[tuple[str, str]]]:
+    """Returns the part of the topology around *card*: the cards to draw, and the links between them."""
+    cards = _network_cards(cluster)
+    links = [link for link in _links(cluster) if card.id in link and cards.keys() >= set(link)][:MAX_ITEMS]
+    return _linked_cards(cards, links), links
+
+
+def _pods_of(cluster: Cluster, card: Item, obj: Object) -> list[Pod]:
+    """Returns the Pods that a Service or policy selects, that run on a Node, or that are in a Subnet."""
+    match obj:
+        case Service() | Policy():
+            return [pod for pod in cluster.all(PODS, card.namespace) if _selects(obj, pod.metadata.labels)]
+        case Node():
+            return [pod for pod in cluster.all(PODS) if pod.spec.node_name == card.name]
+        case Resource() if card.kind == SUBNETS.kind:
+            return [pod for pod in cluster.all(PODS) if pod.metadata.annotations.get(names.LOGICAL_SWITCH) == card.name]
+    return []
 
 
 def _manifest(card: Item, spec: Mapping[str, Any]) -> str:
