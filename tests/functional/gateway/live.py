@@ -69,6 +69,9 @@ class LiveCluster:
         await self.bed.applied()
         for _ in range(2):  # ovn-controller may have claimed a port, whose flows come with its next pass
             await asyncio.to_thread(self.ovn.ovn.nbctl, "--wait=hv", "sync")
+        if self.results:  # with a Pod, the node has a logical switch, which tells the agent OVN's layout
+            watch = self.bed.agent.ovn_flows.watch
+            await asyncio.wait_for(watch.changes.wait_for(lambda: watch.current), PATIENCE)
         if self._revalidates:
             await asyncio.to_thread(wait_for_revalidation, self.bed.node.appctl)
             await asyncio.wait_for(self.bed.agent.ovn_flows.stale_connections.deleted(), PATIENCE)
@@ -110,8 +113,6 @@ async def live_cluster(bed: Bed, *plugins: type[Plugin] | Plugin) -> AsyncIterat
             own["status"] = {"addresses": [{"type": "InternalIP", "address": address} for address in NODE_IPS]}
             stack.callback(asyncio.create_task(bed.agent.ovn_flows.run()).cancel)
             await made.apply({"apiVersion": "kubeovn.io/v1", "kind": "Subnet", "metadata": {"name": "join"}, "spec": JOIN}, own)
-            watch = bed.agent.ovn_flows.watch
-            await asyncio.wait_for(watch.changes.wait_for(lambda: watch.current), PATIENCE)
             yield made
     finally:
         await session.stop()
