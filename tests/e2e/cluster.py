@@ -32,6 +32,7 @@ SYSTEM = "kube-system"
 PORT = 8080
 PATIENCE = 180.0  # seconds: the machine may be busy
 IN_A_ROW = 3  # requests that all have to succeed
+DATAGRAM_TIMEOUT = 10  # seconds after which a ping or a DNS query counts as lost
 SELECTORS = argparse.ArgumentParser(exit_on_error=False)
 SELECTORS.add_argument("-l", "--selector", default="")
 SELECTORS.add_argument("--field-selector", default="")
@@ -196,6 +197,9 @@ class Cluster:
         """Runs *argv* in *pod*; what it printed. Raises ``CommandFailed``."""
         return self.in_container(self.get("pod", pod.name, pod.namespace), *argv, timeout=timeout)
 
+    def inside_argv(self, pod: Pod, *argv: str) -> list[str]:
+        return self.exec_argv(self.get("pod", pod.name, pod.namespace), argv)
+
     def in_container(self, pod: Json, *argv: str, timeout: float = 120.0) -> str:
         return run(self.exec_argv(pod, argv), timeout=timeout)
 
@@ -253,21 +257,21 @@ class Cluster:
         return "".join(self._datagrams(client, ping(address, *options)))
 
     def pings_all(self, client: Client, addresses: Sequence[str]) -> None:
-        self._datagrams(client, ("sh", "-c", 'for address; do ping -n -c 1 -W 10 "$address" || exit; done', "sh", *addresses))
+        script = f'for address; do ping -n -c 1 -W {DATAGRAM_TIMEOUT} "$address" || exit; done'
+        self._datagrams(client, ("sh", "-c", script, "sh", *addresses))
 
     def dig(self, client: Pod, *question: str) -> list[str]:
         """Returns the records of a DNS answer. Fails the test if one query is lost."""
-        answers = set(self._datagrams(client, ("dig", "+short", "+tries=1", "+time=10", *question)))
+        answers = set(self._datagrams(client, ("dig", "+short", "+tries=1", f"+time={DATAGRAM_TIMEOUT}", *question)))
         assert len(answers) == 1, answers
         return answers.pop().splitlines()
 
     def _datagrams(self, client: Client, request: Sequence[str]) -> list[str]:
         """Returns the answers. If the nodes' logs show a known failure at that very moment, it is reported, and the series begins anew."""
-        began = time.time()
         try:
             return self.answers(client, request)
         except AssertionError:
-            limitation = node_logs.limitation_at(self, began)
+            limitation = node_logs.limitation_at(self, sent=time.time() - DATAGRAM_TIMEOUT)
             if not limitation:
                 raise
         warnings.warn(f"known failure {limitation}: {' '.join(request)}", stacklevel=3)
@@ -404,6 +408,6 @@ def curl(address: str, port: int, path: str = "", *, seconds: int = 20) -> tuple
     return ("curl", "-sS", "-g", "--fail", "-m", str(seconds), url(address, port, path))
 
 
-def ping(address: str, *options: str, seconds: int = 10) -> tuple[str, ...]:
+def ping(address: str, *options: str, seconds: int = DATAGRAM_TIMEOUT) -> tuple[str, ...]:
     """The words of a single ping that fails without a reply within so many *seconds*."""
     return ("ping", "-n", "-c", "1", "-W", str(seconds), *options, address)

@@ -15,12 +15,12 @@ STAMP = re.compile(r"\[?(\d{4}-\d\d-\d\dT[\d:.]+)")  # in UTC
 FAILED_COMMIT = "OVNSB commit failed"
 WARNING = rf"\|(?!timeval)[^|]+\|(WARN|ERR)\||{FAILED_COMMIT}"  # timeval only says that the machine is busy
 MOST_WARNINGS = 10  # of each log
-SERIES = 1.0  # seconds that a few pings or DNS queries take
+UNCERTAINTY = 1.0  # seconds: a busy node is late both to handle a change and to report a lost datagram
 
 
-def limitation_at(cluster: Cluster, began: float) -> str:
-    """Returns the row of docs/limitations.md that explains a loss in a series of datagrams that *began* then; empty if none does."""
-    if any(abs(moment - began) < SERIES for moment in route_reloads(cluster)):
+def limitation_at(cluster: Cluster, sent: float) -> str:
+    """Returns the row of docs/limitations.md that explains the loss of a datagram that was *sent* then; empty if none does."""
+    if any(abs(moment - sent) < UNCERTAINTY for moment in route_reloads(cluster)):
         return "tunnel-route-reload"
     return ""
 

@@ -236,7 +236,7 @@ def test_a_drop_is_followed_live(pods: Pods, ko: Ko, record: Callable[[str, obje
     with subprocess.Popen(["timeout", "120", *words], stdout=subprocess.PIPE, text=True) as watch:
         assert watch.stdout and any(f"shop/{web.name} -> shop/{db.name} 5432/tcp" in line for line in watch.stdout)
         script = f"echo ready; while read port; do echo >/dev/udp/{db.addresses[cluster.families[0]]}/$port; done"
-        shell = cluster.exec_argv(cluster.get("pod", web.name, SHOP), ["bash", "-c", script])
+        shell = cluster.inside_argv(web, "bash", "-c", script)
         delays = []
         with subprocess.Popen(shell, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True) as sender:
             assert sender.stdout and sender.stdout.readline()

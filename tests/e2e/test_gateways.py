@@ -177,7 +177,7 @@ def test_a_pod_sends_by_another_one(cluster: Cluster, pod: Pod) -> None:
     cluster.kubectl("annotate", "namespace", NAMESPACE, "ovnloom.io/allow-port-security-off=true")
     notes, wait = {"ovn.kubernetes.io/port_security": "false"}, ("sleep", "infinity")
     [router] = cluster.run_pods(NAMESPACE, pod_spec(NAMESPACE, "router", node="node2", image=TOOLS, command=wait, notes=notes))
-    hearing = Stream(cluster.kubectl_argv("-n", NAMESPACE, "exec", "-i", router.name, "--", "python3", "-c", HEAR, FAR[first]))
+    hearing = Stream(cluster.inside_argv(router, "python3", "-c", HEAR, FAR[first]))
     assert hearing.next_line() == "ready\n"
     notes = {"ovn.kubernetes.io/north_gateway": router.addresses[first]}
     command = ("sh", "-c", f"while sleep 0.2; do ping -n -c 1 -W 1 {FAR[first]}; done")
@@ -186,8 +186,7 @@ def test_a_pod_sends_by_another_one(cluster: Cluster, pod: Pod) -> None:
 
 
 def asking(cluster: Cluster, pod: Pod) -> Stream:
-    words = ("-n", NAMESPACE, "exec", "-i", pod.name, "--", "python3", "-c", ASK, outside(cluster.families[0]), str(WEB))
-    return Stream(cluster.kubectl_argv(*words))
+    return Stream(cluster.inside_argv(pod, "python3", "-c", ASK, outside(cluster.families[0]), str(WEB)))
 
 
 def gap(said: str) -> tuple[float, list[str]]:
@@ -228,8 +227,7 @@ def test_when_a_gateway_dies_the_next_one_serves(cluster: Cluster, pod: Pod, rec
         expect(cluster, pod, cluster.node_address(dying, each))
     receiving = Stream(cluster.outside_argv(sys.executable, "-c", RECEIVE, str(WEB)))
     assert receiving.next_line() == "ready\n"
-    words = ("-n", NAMESPACE, "exec", "-i", pod.name, "--", "python3", "-c", SEND, outside(family), str(WEB))
-    sending = Stream(cluster.kubectl_argv(*words))
+    sending = Stream(cluster.inside_argv(pod, "python3", "-c", SEND, outside(family), str(WEB)))
     receiving.wait_for("\n")
     (freeze if death == "frozen" else power_off)(cluster.plan, dying)
     try:
@@ -256,8 +254,7 @@ def test_a_gateway_that_boots_again_gets_its_share_when_it_has_its_rules(cluster
         found: list[str] = []
         alone = [cluster.node_address(staying, family)] * 10
         cluster.eventually(lambda: found.append(seen(cluster, pod, outside(family))) or found[-10:] == alone, "the other gateway for all")  # type: ignore[func-returns-value]
-        words = ("-n", NAMESPACE, "exec", "-i", pod.name, "--", "python3", "-c", CONNECT, outside(family), str(WEB))
-        connecting = Stream(cluster.kubectl_argv(*words))
+        connecting = Stream(cluster.inside_argv(pod, "python3", "-c", CONNECT, outside(family), str(WEB)))
     finally:
         power_on(cluster.plan, booting)
     cluster.on(booting, "sh", "-c", LATE_AGENT)

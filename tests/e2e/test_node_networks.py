@@ -57,7 +57,7 @@ def ways(cluster: Cluster, sender: Pod, receiver: Pod) -> set[str]:
     cluster.settle()
     [agent] = cluster.all("pod", SYSTEM, "-l", "app=kube-ovn-cni", f"--field-selector=spec.nodeName={sender.node}")
     words = ("sh", "-c", "tcpdump -Z root -lnni any -Q out udp port 6081 2>&1 & read end; sleep 1; kill $!; wait")
-    capture = Stream(cluster.kubectl_argv("-n", SYSTEM, "exec", "-i", agent["metadata"]["name"], "-c", "cni-server", "--", *words))
+    capture = Stream(cluster.exec_argv(agent, words))
     while (line := capture.next_line()) and "listening" not in line:
         pass
     cluster.pings(sender, receiver.addresses["4"])

@@ -66,7 +66,7 @@ def northbound(cluster: Cluster) -> Rows:
 def through(cluster: Cluster, pods: tuple[Pod, Pod], work: Callable[[], str]) -> tuple[str, dict[str, object]]:
     """Does *work* while the first pod pings the second, and waits until all of that comes back; its output, and what was lost."""
     client, server = pods
-    entry = cluster.kubectl_argv("-n", NAMESPACE, "exec", "-i", client.name, "--")
+    entry = cluster.inside_argv(client)
     streams = {f"ping{family}": Stream([*entry, "sh", "-c", PING.format(address)]) for family, address in server.addresses.items()}
     try:
         said = work()

@@ -111,7 +111,7 @@ def test_traffic_survives_a_restart(
     cluster: Cluster, pods: tuple[Pod, Pod], interfaces: Neighbours, record: Callable[[str, object], None], part: str
 ) -> None:
     client, server = pods
-    entry = cluster.kubectl_argv("-n", NAMESPACE, "exec", "-i", client.name, "--")
+    entry = cluster.inside_argv(client)
     streams = {f"ping{family}": Stream([*entry, "sh", "-c", PING.format(address)]) for family, address in server.addresses.items()}
     streams["node ping4"] = Stream(cluster.on_argv("node2", "sh", "-c", PING.format(server.addresses["4"])))
     tcp = Stream([*entry, "python3", "-c", PROBE, "hold", server.addresses["4"], str(PORT)])

@@ -57,7 +57,7 @@ def arrived(cluster: Cluster, liar: Pod, hearer: Pod, other: Pod) -> set[str]:
     """What of ``frames.py`` comes to the pod *hearer*."""
     cluster.settle()
     hosts = json.dumps({name: {"mac": pod.mac, **pod.addresses} for name, pod in (("me", liar), ("you", hearer), ("other", other))})
-    watch = Stream(cluster.kubectl_argv("-n", hearer.namespace, "exec", hearer.name, "--", "python3", "-c", FRAMES, "watch", hosts))
+    watch = Stream(cluster.inside_argv(hearer, "python3", "-c", FRAMES, "watch", hosts))
     assert watch.next_line() == "watching\n"
     cluster.inside(liar, "python3", "-c", FRAMES, "send", hosts)
     return set(json.loads(watch.end()))

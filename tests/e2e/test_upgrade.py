@@ -21,7 +21,7 @@ def test_connections_outlive_an_upgrade(
     cluster: Cluster, pods: tuple[Pod, Pod], interfaces: Neighbours, record: Callable[[str, object], None]
 ) -> None:
     client, server = pods
-    entry = cluster.kubectl_argv("-n", NAMESPACE, "exec", "-i", client.name, "--")
+    entry = cluster.inside_argv(client)
     ping = Stream([*entry, "sh", "-c", PING.format(server.addresses["4"])])
     tcp = Stream([*entry, "python3", "-c", PROBE, "hold", server.addresses["4"], str(PORT)])
     assert tcp.next_line() == "held\n"
