@@ -77,7 +77,7 @@ def give_back(
     vlan_notes = tuple(_return_vlan(note, vlan_note, report) for vlan_note in note.vlan_notes)
     on_step("bypass")
     device.stop_dropping(note.network)
-    returned = None if _start_bypass(note) else _move_back(note, report)
+    returned = None if _is_spare(note) or _start_bypass(note) else _move_back(note, report)
     on_step("detach")
     if not database.remove_port(socket, note.bridge, note.port_name):
         device.remove_from_datapath(note.port_name)
@@ -112,6 +112,15 @@ def _holder(netlink: Netlink, devices: list[Device], note: TakeoverNote) -> tupl
         if link and (held := configuration.read(netlink, link)).has_addresses_or_routes:
             return link, held
     return None, Configuration()
+
+
+def _is_spare(note: TakeoverNote) -> bool:
+    """Whether the NIC only has to go down again. That waits for the switch, which restores flags that it has cached when it lets go."""
+    if not note.was_down or note.configuration.has_addresses_or_routes:
+        return False
+    with Netlink() as netlink:
+        holder, _ = _holder(netlink, netlink.devices(), note)
+    return holder is None
 
 
 def _start_bypass(note: TakeoverNote) -> bool:
