@@ -56,39 +56,61 @@ def check_and_pack(contributions: Iterable[Any], kinds: Container[str]) -> Packe
         if type_ is Row:
             _row(contribution)
         elif type_ is SetElement or type_ is MapEntries:
-            _named(contribution, contribution.target, RowKey, contribution.column)
-            _table(contribution, contribution.target.table)
-            if type_ is MapEntries:
-                _map(contribution, contribution.column, contribution.entries)
-            elif not _atoms((contribution.element,)):
-                raise TypeError(f"{contribution}: the element must be a str, int, bool or RowKey")
-        elif type_ is Annotations or type_ is Labels:
-            _named(contribution, contribution.target, Key)
-            if not _all(contribution.entries, _TEXT) or not _all(contribution.entries.values(), _TEXT_OR_NONE):
-                raise TypeError(f"{contribution}: names and values of {type_.__name__.lower()} are text")
-        elif type_ is ManagedObject:
-            _named(contribution, contribution.key, Key)
-            metadata = contribution.manifest.get("metadata")
-            if contribution.key.kind not in kinds or not isinstance(metadata, Mapping) or metadata.get("name") != contribution.key.name:
-                raise ValueError(f"{contribution}: the manifest must be of {contribution.key}, and some plugin must read that kind")
-        elif type_ is SpecDefault or type_ is Finalizer:
-            _named(contribution, contribution.target, Key, contribution.field if type_ is SpecDefault else contribution.name)
-        elif type_ is SubnetAddresses:
-            texts = (contribution.name, contribution.cidr, contribution.gateway, contribution.vpc, *contribution.exclude)
-            _named(contribution, (*texts, *contribution.reserved, *contribution.reserved.values()), tuple)
-        elif type_ is AddressPool:
-            texts = (contribution.name, contribution.subnet, *contribution.addresses)
-            _named(contribution, (*texts, *(contribution.only_for or ())), tuple)
-        elif type_ is Tombstone:
-            if not _all(contribution.rows, frozenset((Row,))) or not _all(contribution.elements, frozenset((SetElement,))):
-                raise TypeError(f"{contribution}: its rows must be of the type Row, and its elements of the type SetElement")
-            _named(contribution, (contribution.of,), tuple)
-            if type(contribution.seconds) not in (int, float):
-                raise TypeError(f"{contribution}: seconds must be a number")
-            check_and_pack((*contribution.rows, *contribution.elements), kinds)
+            _addition(contribution)
         else:
-            raise TypeError(f"{contribution!r} is none of {_NAMES}")
+            _other(contribution, kinds)
     return pack((*_split_shared(contributions), *node_groups.uses(contributions)))  # raises TypeError for nested values of a wrong type
+
+
+def _addition(contribution: SetElement | MapEntries) -> None:
+    _named(contribution, contribution.target, RowKey, contribution.column)
+    _table(contribution, contribution.target.table)
+    if isinstance(contribution, MapEntries):
+        _map(contribution, contribution.column, contribution.entries)
+    elif not _atoms((contribution.element,)):
+        raise TypeError(f"{contribution}: the element must be a str, int, bool or RowKey")
+
+
+def _other(contribution: Any, kinds: Container[str]) -> None:
+    """Checks what is not for the database."""
+    type_ = type(contribution)
+    if type_ is Annotations or type_ is Labels:
+        _named(contribution, contribution.target, Key)
+        if not _all(contribution.entries, _TEXT) or not _all(contribution.entries.values(), _TEXT_OR_NONE):
+            raise TypeError(f"{contribution}: names and values of {type_.__name__.lower()} are text")
+    elif type_ is ManagedObject:
+        _managed_object(contribution, kinds)
+    elif type_ is SpecDefault:
+        _named(contribution, contribution.target, Key, contribution.field)
+    elif type_ is Finalizer:
+        _named(contribution, contribution.target, Key, contribution.name)
+    elif type_ is SubnetAddresses:
+        texts = (contribution.name, contribution.cidr, contribution.gateway, contribution.vpc, *contribution.exclude)
+        _named(contribution, (*texts, *contribution.reserved, *contribution.reserved.values()), tuple)
+    elif type_ is AddressPool:
+        texts = (contribution.name, contribution.subnet, *contribution.addresses)
+        _named(contribution, (*texts, *(contribution.only_for or ())), tuple)
+    elif type_ is Tombstone:
+        _tombstone(contribution, kinds)
+    else:
+        raise TypeError(f"{contribution!r} is none of {_NAMES}")
+
+
+def _managed_object(managed: ManagedObject, kinds: Container[str]) -> None:
+    _named(managed, managed.key, Key)
+    metadata = managed.manifest.get("metadata")
+    has_its_name = isinstance(metadata, Mapping) and metadata.get("name") == managed.key.name
+    if managed.key.resource not in kinds or not has_its_name:
+        raise ValueError(f"{managed}: the manifest must be of {managed.key}, and some plugin must read that kind")
+
+
+def _tombstone(tombstone: Tombstone, kinds: Container[str]) -> None:
+    if not _all(tombstone.rows, frozenset((Row,))) or not _all(tombstone.elements, frozenset((SetElement,))):
+        raise TypeError(f"{tombstone}: its rows must be of the type Row, and its elements of the type SetElement")
+    _named(tombstone, (tombstone.of,), tuple)
+    if type(tombstone.seconds) not in (int, float):
+        raise TypeError(f"{tombstone}: seconds must be a number")
+    check_and_pack((*tombstone.rows, *tombstone.elements), kinds)
 
 
 def _split_shared(contributions: Iterable[Contribution]) -> Iterator[Contribution]:

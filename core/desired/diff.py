@@ -230,22 +230,18 @@ class _Comparison:
         current = self._replica.get(key.table, uuid)
         if current is None or not self._may_update(key, current):
             raise _ForeignRow
-        wanted, shared = self._columns(row, contributor), desired.columns
+        wanted = self._columns(row, contributor)
+        shared = desired.columns
         changed: dict[str, Any] = {}
         columns = self._replica.columns(key.table)
         unowned = (*TABLES[key.table].volatile, *CHILD_COLUMNS[key.table])
         for name in {**wanted, **current.columns, **dict.fromkeys(shared)}:  # the others have their default, as they should
             if name in unowned or (column := columns.get(name)) is None:
                 continue
-            # others may have put elements into the column: then single elements change, not the whole value
-            filled = name in wanted and name not in shared and not (column.is_map or column.references)
-            retained = self._retained_elements.of(contributor.plugin, name, pods_only=row.pods_only, filled=filled) if column.many else ()
-            merge_elements = column.many and (
-                column.references or (retained and (not filled or self._has_more(current[name], wanted[name])))
-            )
+            retained, by_elements = self._sharing(row, contributor, column, wanted, current, is_shared=name in shared)
             if name in shared and column.is_set and not column.many:
                 yield from self._only_element(key, uuid, column, current[name], desired)
-            elif name in shared or merge_elements:
+            elif name in shared or by_elements:
                 yield from self._update_shared(key, uuid, column, wanted.get(name, ()), current[name], desired, retained)
             elif (value := self._new_value(key.table, column, wanted, current)) is not None:
                 changed[name] = value
@@ -282,13 +278,25 @@ class _Comparison:
         if not has_parent:
             yield Mutate(parent_column.row.table, parent, parent_column.column, insert=(Ref(uuid),))
 
+    def _sharing(
+        self, row: Row, contributor: Contributor, column: Column, wanted: Mapping[str, Any], current: ReplicaRow, *, is_shared: bool
+    ) -> tuple[Container[Any], bool]:
+        """Returns the elements that others may have put into *column*, and whether it must therefore change element by element."""
+        if not column.many:
+            return (), False
+        name = column.name
+        filled = name in wanted and not is_shared and not (column.is_map or column.references)
+        retained = self._retained_elements.of(contributor.plugin, name, pods_only=row.pods_only, filled=filled)
+        if column.references:
+            return retained, True
+        return retained, bool(retained) and (not filled or self._has_more(current[name], wanted[name]))
+
     def _update_shared(
         self, key: RowKey, uuid: str, column: Column, own: Value, current: Any, desired: DesiredRow, retained: Container[Any]
     ) -> Iterator[Op]:
         """Updates a column to which others than the row's owner contribute, element by element or key by key."""
         name = column.name
-        former = self._store.superseded_values(key, name) if retained else ()
-        withdrawn = {self._find(atom) for value in former for atom in (value if isinstance(value, Mapping) else _atoms(value))}
+        withdrawn = self._withdrawn_elements(key, name) if retained else set()
 
         def may_remove(element: Any) -> bool:
             """Whether one that no plugin contributes goes. Only those of unknown origin are retained."""
@@ -296,21 +304,33 @@ class _Comparison:
             self._retained_some |= stays
             return not stays
 
+        new: Any
         if isinstance(current, Mapping):
             entries = dict(own) if isinstance(own, Mapping) else {}
             entries |= {str(element): value for element, value in desired.elements(name).items()}
-            gone = tuple(k for k, value in current.items() if entries.get(k) != value and (k in entries or may_remove(k)))
-            new: Any = {k: value for k, value in entries.items() if current.get(k) != value}
+            differing = [entry for entry, value in current.items() if entries.get(entry) != value]
+            gone = tuple(entry for entry in differing if entry in entries or may_remove(entry))
+            new = {entry: value for entry, value in entries.items() if current.get(entry) != value}
         else:
-            elements = {self._find(e) for e in (*_atoms(own), *desired.elements(name))} - {None}
-            gone = tuple(
-                Ref(e) if column.references else e
-                for e in sorted(current - elements)
-                if (not column.references or self._is_ours(column.references, e)) and may_remove(e)
-            )
-            new = tuple(e for e in elements if e not in current)
+            elements = {self._find(element) for element in (*_atoms(own), *desired.elements(name))} - {None}
+            gone = self._removable(column, sorted(current - elements), may_remove)
+            new = tuple(element for element in elements if element not in current)
         if gone or new:
             yield Mutate(key.table, uuid, name, insert=new, delete=gone)
+
+    def _withdrawn_elements(self, key: RowKey, column: str) -> set[Any]:
+        """Returns the elements, or the keys of a map, that the row's owner had in *column* before."""
+        withdrawn: set[Any] = set()
+        for value in self._store.superseded_values(key, column):
+            atoms = value if isinstance(value, Mapping) else _atoms(value)
+            withdrawn.update(map(self._find, atoms))
+        return withdrawn
+
+    def _removable(self, column: Column, surplus: Iterable[Any], may_remove: Callable[[Any], bool]) -> tuple[Any, ...]:
+        """References to rows of others stay."""
+        if not column.references:
+            return tuple(filter(may_remove, surplus))
+        return tuple(Ref(uuid) for uuid in surplus if self._is_ours(column.references, uuid) and may_remove(uuid))
 
     def _only_element(self, key: RowKey, uuid: str, column: Column, current: Any, desired: DesiredRow | None) -> Iterator[Op]:
         """Updates a set with room for one element. The row's owner comes first, then who contributed first."""
@@ -335,19 +355,29 @@ class _Comparison:
         if uuid in self._deleted or diff_target.column not in self._replica.columns(diff_target.row.table):
             # an older server has not every column
             return
-        row, column = self._replica.get(diff_target.row.table, uuid), self._replica.columns(diff_target.row.table)[diff_target.column]
+        row = self._replica.get(diff_target.row.table, uuid)
+        column = self._replica.columns(diff_target.row.table)[diff_target.column]
         current: Any = row[diff_target.column] if row else column.default
         if column.is_set and not column.many:
             yield from self._only_element(diff_target.row, uuid, column, current, desired)
-        elif isinstance(current, Mapping):
+        else:
+            yield from self._mutate_element(diff_target, uuid, current, wanted)
+
+    def _mutate_element(self, diff_target: DiffTarget, uuid: str, current: Any, wanted: Any) -> Iterator[Op]:
+        """Adds, changes or removes one entry of a map, or one element of a set. *wanted* is ``None`` for a removal."""
+        if isinstance(current, Mapping):
             name = str(diff_target.element)
             if current.get(name) != wanted:
                 new = {name: wanted} if wanted is not None else {}
                 yield Mutate(diff_target.row.table, uuid, diff_target.column, insert=new, delete=(name,) if name in current else ())
-        elif wanted is not None:
-            if (element := self._atom(diff_target.element)) not in current:
+            return
+        if wanted is not None:
+            element = self._atom(diff_target.element)
+            if element not in current:
                 yield Mutate(diff_target.row.table, uuid, diff_target.column, insert=(element,))
-        elif (element := self._find(diff_target.element)) in current and element is not None:
+            return
+        element = self._find(diff_target.element)
+        if element is not None and element in current:
             yield Mutate(diff_target.row.table, uuid, diff_target.column, delete=(element,))
 
     # values

@@ -7,7 +7,7 @@ from __future__ import annotations
 
 import functools
 from collections import defaultdict
-from collections.abc import Callable, Container, Iterable, Mapping
+from collections.abc import Callable, Collection, Container, Iterable, Mapping
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any, Literal, NamedTuple
 
@@ -15,11 +15,11 @@ import msgspec
 
 from ovnloom.core.base.fair_queue import FairQueue
 from ovnloom.core.desired import pairs
-from ovnloom.core.desired.store import Changes, PublishedField, Store
+from ovnloom.core.desired.store import Changes, DesiredFields, PublishedField, Store
 from ovnloom.core.desired.values import Finalizer, ManagedObject
 from ovnloom.core.kube.kinds import IPS, PODS, Ip
 from ovnloom.core.kube.names import CONFIGURED_BY, CONTROLLER, CONTROLLER_FINALIZERS, OWNER_UID, RESERVED_LABEL
-from ovnloom.core.kube.resource import Key, Kind, Object, OwnerReference, Status
+from ovnloom.core.kube.resource import Key, Kind, Metadata, Object, OwnerReference, Status
 
 if TYPE_CHECKING:
     from ovnloom.core.kube.cache import Cache
@@ -171,14 +171,24 @@ class Publisher:
         Those of objects with the uids *incomplete* stay.
         """
         for resource, kind in self._kinds.items():
-            ours = bool(kind.crd or kind.namespace)
-            if resource == IPS.resource or not (ours or kind.group == "apps"):
+            is_ours = bool(kind.crd or kind.namespace)
+            if resource != IPS.resource and (is_ours or kind.group == "apps"):
+                self._delete_orphans_of(resource, incomplete, needs_owner_reference=not is_ours)
+        self._delete_orphaned_ips(incomplete)
+
+    def _delete_orphans_of(self, resource: str, incomplete: Container[str], *, needs_owner_reference: bool) -> None:
+        cache = self._caches[resource]
+        for key in cache:
+            obj = None if key in self._store.managed_objects else cache.by_key(key)
+            if obj is None:
                 continue
-            cache = self._caches[resource]
-            for key in (key for key in cache if key not in self._store.managed_objects):
-                owner = obj.metadata.annotations.get(OWNER_UID) if (obj := cache.by_key(key)) else None
-                if obj and owner and owner not in incomplete and (ours or any(one.uid == owner for one in obj.metadata.owner_references)):
-                    self._ready.add(Comparison("object", key))
+            owner = obj.metadata.annotations.get(OWNER_UID)
+            if not owner or owner in incomplete:
+                continue
+            if not needs_owner_reference or any(reference.uid == owner for reference in obj.metadata.owner_references):
+                self._ready.add(Comparison("object", key))
+
+    def _delete_orphaned_ips(self, incomplete: Container[str]) -> None:
         ips = self._caches.get(IPS.resource)
         if ips is None:
             return
@@ -259,35 +269,26 @@ class Publisher:
 
     def _fields_write(self, key: Key) -> Write | None:
         obj = self._object(key)
-        fields, withdrawn = self._store.fields_of(key), self._withdrawn.pop(key, set())
+        fields = self._store.fields_of(key)
+        withdrawn = self._withdrawn.pop(key, set())
         if obj is None:
             return None
         meta = obj.metadata
         gone = {field for field in withdrawn if field not in fields}
-        annotations: dict[str, object] = {n: value for n, value in fields.annotations.items() if meta.annotations.get(n) != value}
-        labels: dict[str, object] = {name: value for name, value in fields.labels.items() if meta.labels.get(name) != value}
-        if not meta.deletion_timestamp:  # else they go with the object
-            labels |= {field.key: None for field in gone if field.kind == "label" and field.key in meta.labels}
-            annotations |= {field.key: None for field in gone if field.kind == "annotation" and field.key in meta.annotations}
-        finalizers = [f for f in meta.finalizers if f != OLDER_FINALIZER and PublishedField("finalizer", f) not in gone]
-        if not meta.deletion_timestamp:
-            finalizers += [f for f in fields.finalizers if f not in finalizers]
-        body: dict[str, Any] = {}
-        if annotations:
-            body["metadata"] = {"annotations": annotations}
-        if labels:
-            body.setdefault("metadata", {})["labels"] = labels
-        if finalizers != meta.finalizers:
-            body.setdefault("metadata", {})["finalizers"] = finalizers
+        metadata = _metadata_patch(meta, fields, gone)
+        body: dict[str, Any] = {"metadata": metadata} if metadata else {}
         if fields.missing_defaults and self._up_to_date(key):
             body["spec"] = fields.missing_defaults
         elif fields.missing_defaults:  # its author has changed it: compared again after it is rendered
             self._awaiting_commit[key][Comparison("fields", key)] = None
-        if body and (body != {"metadata": {"annotations": annotations}} or annotations.keys() & meta.annotations.keys()):
+        if not body:
+            return None
+        only_annotations = body.keys() == {"metadata"} and metadata.keys() == {"annotations"}
+        if not only_annotations or metadata["annotations"].keys() & meta.annotations.keys():  # new annotations overwrite nothing
             body.setdefault("metadata", {})["resourceVersion"] = meta.resource_version
-        if body and gone:
+        if gone:
             self._being_removed[key] = gone
-        return Write("patch", key, body, meta.uid) if body else None
+        return Write("patch", key, body, meta.uid)
 
     def _managed_object_write(self, key: Key) -> Write | None:
         obj = self._object(key)
@@ -360,3 +361,21 @@ def _has_published_status(struct: type[Object]) -> bool:
     return any(
         f.name == "status" and isinstance(f.type, type) and issubclass(f.type, msgspec.Raw | Status) for f in msgspec.structs.fields(struct)
     )
+
+
+def _metadata_patch(meta: Metadata, fields: DesiredFields, gone: Collection[PublishedField]) -> dict[str, Any]:
+    """Returns the annotations, labels and finalizers that have to change."""
+    is_deleted = bool(meta.deletion_timestamp)  # then its annotations and labels go with it, and it may get no finalizer
+    patch: dict[str, Any] = {}
+    for kind, wanted, present in (("annotation", fields.annotations, meta.annotations), ("label", fields.labels, meta.labels)):
+        changes: dict[str, object] = {name: value for name, value in wanted.items() if present.get(name) != value}
+        if not is_deleted:
+            changes |= {field.key: None for field in gone if field.kind == kind and field.key in present}
+        if changes:
+            patch[f"{kind}s"] = changes
+    finalizers = [name for name in meta.finalizers if name != OLDER_FINALIZER and PublishedField("finalizer", name) not in gone]
+    if not is_deleted:
+        finalizers += [name for name in fields.finalizers if name not in finalizers]
+    if finalizers != meta.finalizers:
+        patch["finalizers"] = finalizers
+    return patch

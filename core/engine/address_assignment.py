@@ -8,7 +8,7 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from contextlib import suppress
 from functools import partial
-from typing import TYPE_CHECKING, Any, NamedTuple
+from typing import TYPE_CHECKING, NamedTuple
 
 from msgspec.structs import replace
 
@@ -124,10 +124,22 @@ class AddressAssignment:
         """
         self.restored = True
         self._restore_invalid_subnets()
-        for uuid in self.replica.table(ROUTER_PORT_TABLE) if self.replica else ():
-            if self.replica and (row := self.replica.key_of(ROUTER_PORT_TABLE, uuid)):
+        replica = self.replica
+        if replica is not None:
+            self._restore_router_ports(replica)
+        for _, key, obj, request in sorted(self._requests_to_restore(), key=lambda found: found[0]):
+            self.claims.restore(key, obj, request)
+        if replica is not None:
+            self._restore_ports_without_object(replica)
+
+    def _restore_router_ports(self, replica: Replica) -> None:
+        for uuid in replica.table(ROUTER_PORT_TABLE):
+            if row := replica.key_of(ROUTER_PORT_TABLE, uuid):
                 self.router_port_changed(row)
-        requests: list[tuple[bool, Key, Object, Any]] = []
+
+    def _requests_to_restore(self) -> list[tuple[bool, Key, Object, AddressRequest]]:
+        """Returns the requests that name addresses, each with whether its object only wishes for them."""
+        requests: list[tuple[bool, Key, Object, AddressRequest]] = []
         marked = dict.fromkeys([*self._queue])
         for key in marked | {key: None for key in self._errors if key.resource not in _CORE_RESOURCES}:
             if (obj := self._find(key)) is None or (key.resource == PODS.resource and key in self.ipam.ports_of):  # after a reconnection
@@ -139,15 +151,14 @@ class AddressAssignment:
                     requests.append((False, key, obj, recorded))
                 elif request.addresses and key in marked:
                     requests.append((not request.recorded, key, obj, request))
-        for _, key, obj, request in sorted(requests, key=lambda r: r[0]):
-            self.claims.restore(key, obj, request)
-        if (replica := self.replica) is not None:
-            self.claims.release_ports_without_object(
-                [port for port in self.claims.ports_without_object if not replica.by_key(RowKey(PORT_TABLE, port))]
-            )
-            for port in ports(replica, self.ipam.__contains__):
-                if port.ours:
-                    self.claims.hold_port_without_object(port.name, port.switch, port.addresses, port.mac, port.uid)
+        return requests
+
+    def _restore_ports_without_object(self, replica: Replica) -> None:
+        deleted = [port for port in self.claims.ports_without_object if not replica.by_key(RowKey(PORT_TABLE, port))]
+        self.claims.release_ports_without_object(deleted)
+        for port in ports(replica, self.ipam.__contains__):
+            if port.ours:
+                self.claims.hold_port_without_object(port.name, port.switch, port.addresses, port.mac, port.uid)
 
     def _restore_invalid_subnets(self) -> None:
         """Keeps the addresses of Subnets that are invalid now but were valid before this process began: their pods keep their addresses."""

@@ -122,26 +122,36 @@ class InheritedRows:
         by_name = {f"{key.namespace}/{key.name}".lstrip("/"): key for key in sorted(unapplied)}
         needed: dict[str, Needed] = {}
         for uuid, row in left.items():
-            if key := next((by_name[name] for name in _object_names(row) if name in by_name), None):
-                needed[uuid] = key, "it is not applied"
-            elif uuid in self._refused:
-                needed[uuid] = CLUSTER_KEY, f"the database refuses to delete them: {self._refused[uuid]}"
-            elif row.key in self._store.rows and replica.by_key(row.key) == uuid and not is_node_group(row.key):
-                needed[uuid] = CLUSTER_KEY, "plugins add to them"
-            elif any(child.uuid not in left and not _is_unmarked(child) for child in _children(row, replica)):
-                needed[uuid] = CLUSTER_KEY, "they contain rows of others"
+            owner = next((by_name[name] for name in _object_names(row) if name in by_name), None)
+            if owner:
+                needed[uuid] = owner, "it is not applied"
+            elif reason := self._reason_to_keep(uuid, left, replica):
+                needed[uuid] = CLUSTER_KEY, reason
         for row in left.values():  # a Pod that is not applied stays behind the ACLs that it has
             if row.table == "Port_Group" and row["acls"] and (ports := needed.keys() & cast("set[str]", row["ports"])):
                 needed.setdefault(row.uuid, needed[min(ports)])
         _add_related(needed, left, replica)
-        named = {
-            name: (CLUSTER_KEY, f"the match of a row names them: {match}")
-            for match in self._matches(left, replica)
-            for name in _sets(match)
-        }
-        named |= {name: why for uuid, why in needed.items() for name in _sets(left[uuid].columns.get("match"))}
+        return self._named_sets(left, replica, needed) | needed
+
+    def _reason_to_keep(self, uuid: str, left: Mapping[str, ReplicaRow], replica: Replica) -> str:
+        row = left[uuid]
+        if uuid in self._refused:
+            return f"the database refuses to delete them: {self._refused[uuid]}"
+        if row.key in self._store.rows and replica.by_key(row.key) == uuid and not is_node_group(row.key):
+            return "plugins add to them"
+        if any(child.uuid not in left and not _is_unmarked(child) for child in _children(row, replica)):
+            return "they contain rows of others"
+        return ""
+
+    def _named_sets(self, left: Mapping[str, ReplicaRow], replica: Replica, needed: Mapping[str, Needed]) -> dict[str, Needed]:
+        """Returns those address sets and port groups of *left* that the match of a remaining row names."""
+        named: dict[str, Needed] = {}
+        for match in self._matches(left, replica):
+            named |= dict.fromkeys(_sets(match), (CLUSTER_KEY, f"the match of a row names them: {match}"))
+        for uuid, why in needed.items():
+            named |= dict.fromkeys(_sets(left[uuid].columns.get("match")), why)
         sets = {uuid: str(row["name"]) for uuid, row in left.items() if row.table in ("Address_Set", "Port_Group")}
-        return {uuid: named[name] for uuid, name in sets.items() if name in named} | needed
+        return {uuid: named[name] for uuid, name in sets.items() if name in named}
 
     def _matches(self, left: Mapping[str, ReplicaRow], replica: Replica) -> Iterator[object]:
         """Those of desired rows, and of the rows of other programs."""

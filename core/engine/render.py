@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Collection, Mapping, Sequence
 from functools import partial
+from itertools import chain
 from typing import TYPE_CHECKING
 
 import structlog
@@ -13,8 +14,8 @@ from ovnloom.core.base.errors import Invalid, Level, Problem, Retry
 from ovnloom.core.base.limits import MAX_CHANGES_PER_STEP
 from ovnloom.core.desired.packed import Packed, PackedContributions, pack
 from ovnloom.core.desired.store import NO_CHANGES, Changes
-from ovnloom.core.desired.values import AddressPool, SubnetAddresses
-from ovnloom.core.engine.address_assignment import AddressAssignment, collect_requests
+from ovnloom.core.desired.values import AddressPool, AddressRequest, SubnetAddresses
+from ovnloom.core.engine.address_assignment import AddressAssignment, CollectedRequests, collect_requests
 from ovnloom.core.engine.applied_rows import AppliedRows
 from ovnloom.core.engine.conflicts import Conflicts, RefusedRow
 from ovnloom.core.engine.failures import IncompleteObjects, NotAsked, Retries
@@ -306,27 +307,23 @@ class Rendering:
     def _assign_addresses(self, key: Key, obj: Object, view: View) -> bool:
         """Gives *obj* the addresses that it requests. Returns whether rendering goes on: not without one that it needs."""
         collected = collect_requests(partial(self.hook_calls.call, key=key, obj=obj, view=view))
+        requests = collected.requests if collected else ()
         try:
             if collected and collected.error:
                 raise collected.error
-            if collected and collected.requests and not self.addresses.restored:
+            if requests and not self.addresses.restored:
                 if key.resource in (SUBNETS.resource, VPCS.resource):
                     self._without_own_addresses[key] = None
                     return True
                 self.queue.add(key)  # only marked objects are looked at
                 self._restore_addresses()
                 self.queue.discard(key)
-            refused = self.address_claims.assign(
-                key, obj, collected.requests if collected else (), complete=not (collected and collected.failed)
-            )
+            refused = self.address_claims.assign(key, obj, requests, complete=not (collected and collected.failed))
         except Stale as stale:
             self.marks.wait_for_pools(key, obj, stale.resource)
             return False
         except SubnetNotReady as not_ready:
-            # reported only if the Subnet is invalid: at the first start every node is rendered before the join Subnet
-            named = (subnet_or_pool.partition("/") for subnet_or_pool in not_ready.subnets)
-            if not_ready.refused or any(pool or Key(SUBNETS.resource, "", subnet) in self.errors for subnet, _, pool in named):
-                self.report.add_invalid(key, "SubnetNotReady", str(not_ready))
+            self._report_waiting(key, not_ready)
             return False
         except Exception as error:
             if not isinstance(error, Invalid | Retry) and (collected is None or collected.error is not error):
@@ -335,20 +332,32 @@ class Rendering:
                 self._note_failure(key, collected.plugin, error)
             return False
         self.errors.pop(key, None)
-        if collected and (refused or collected.refused or collected.failed):
-            for plugin, failure in collected.failed:
-                self._note_failure(key, plugin, failure)
-            for request, refusal in (*collected.refused, *refused):
-                reason = refusal.reason if isinstance(refusal, Invalid) else "SubnetNotReady"
-                where = "" if request.provider in (DEFAULT_PROVIDER, NO_ATTACHMENT) else f"network {request.provider}: "
-                self.report.add_invalid(key, reason, where + message_in_network(str(refusal), request.provider))
+        if collected:
+            self._report_unmet_requests(key, collected, refused)
         return True
+
+    def _report_waiting(self, key: Key, not_ready: SubnetNotReady) -> None:
+        """Reports it only if the Subnet is invalid: at the first start, every node is rendered before the join Subnet."""
+        named = (subnet_or_pool.partition("/") for subnet_or_pool in not_ready.subnets)
+        is_invalid = any(pool or Key(SUBNETS.resource, "", subnet) in self.errors for subnet, _, pool in named)
+        if not_ready.refused or is_invalid:
+            self.report.add_invalid(key, "SubnetNotReady", str(not_ready))
+
+    def _report_unmet_requests(self, key: Key, collected: CollectedRequests, refused: Sequence[tuple[AddressRequest, Exception]]) -> None:
+        for plugin, failure in collected.failed:
+            self._note_failure(key, plugin, failure)
+        for request, refusal in (*collected.refused, *refused):
+            reason = refusal.reason if isinstance(refusal, Invalid) else "SubnetNotReady"
+            where = "" if request.provider in (DEFAULT_PROVIDER, NO_ATTACHMENT) else f"network {request.provider}: "
+            self.report.add_invalid(key, reason, where + message_in_network(str(refusal), request.provider))
 
     def _ask_desired_state(
         self, key: Key, obj: Object, view: View, skipped_plugins: frozenset[str], non_blocking: Mapping[str, list[str]]
     ) -> None:
-        rendered_by, failed = {SELECTOR_SETS_PLUGIN}, set[str]()
-        publishable, contributed_before = True, self._plugins_of(key)
+        rendered_by = {SELECTOR_SETS_PLUGIN}
+        failed: set[str] = set()
+        publishable = True
+        contributed_before = self._plugins_of(key)
         for outcome in self.hook_calls.call("desired_state", key, obj, view, not_asked=skipped_plugins):
             if outcome.error:
                 self._note_failure(key, outcome.plugin, outcome.error)
@@ -359,19 +368,8 @@ class Rendering:
                 failed.add(outcome.plugin.name)
             else:
                 rendered_by.add(outcome.plugin.name)
-                contributions: PackedContributions = outcome.result or {}
-                if not contributions and outcome.plugin.name not in contributed_before:  # as most plugins, for most pods
-                    continue
-                if key in self._without_own_addresses:  # no rows until it has its addresses; those of an earlier process stay
-                    if outcome.plugin.name in self._store.plugins_of(key):
-                        continue
-                    contributions = pack(
-                        contribution
-                        for group in contributions.values()
-                        for contribution in group
-                        if isinstance(contribution, SubnetAddresses | AddressPool)
-                    )
-                self.conflicts.add(self._contribute(key, outcome.plugin.name, contributions).conflicts)
+                if outcome.result or outcome.plugin.name in contributed_before:  # most plugins have nothing for most pods
+                    self._store_answer(key, outcome.plugin.name, outcome.result or {})
         for plugin in contributed_before:
             if plugin not in rendered_by and plugin not in failed:  # it is no longer called for *obj*: see ``Plugin.only_annotated``
                 self._contribute(key, plugin, {})
@@ -382,8 +380,22 @@ class Rendering:
         if publishable:
             self._publisher.unblock(key)
         self._update_sets(key, view)
+        self._note_warnings(key, view)
+
+    def _store_answer(self, key: Key, plugin: str, contributions: PackedContributions) -> None:
+        if key in self._without_own_addresses:  # no rows until it has its addresses; those of an earlier process stay
+            if plugin in self._store.plugins_of(key):
+                return
+            every = chain.from_iterable(contributions.values())
+            contributions = pack(contribution for contribution in every if isinstance(contribution, SubnetAddresses | AddressPool))
+        self.conflicts.add(self._contribute(key, plugin, contributions).conflicts)
+
+    def _note_warnings(self, key: Key, view: View) -> None:
+        if view.in_part:
+            self._applied_in_part.add(key)
+        else:
+            self._applied_in_part.discard(key)
         self.warnings.pop(key, None)
-        (self._applied_in_part.add if view.in_part else self._applied_in_part.discard)(key)
         if view.warnings:
             self.warnings[key] = tuple(map(str, view.warnings))
 

@@ -244,27 +244,15 @@ class AddressClaims:
                 self._release(port)
 
     def _assign(self, key: Key, obj: Object, request: AddressRequest) -> None:
-        uid, lease = pod_or_vm_uid(obj.metadata) if key.resource == PODS.resource else obj.metadata.uid, self.ipam.lease(request.port)
+        uid = pod_or_vm_uid(obj.metadata) if key.resource == PODS.resource else obj.metadata.uid
+        lease = self.ipam.lease(request.port)
         if lease and obj.metadata.uid and self.ports_without_object.get(request.port) == obj.metadata.uid:
             # An earlier leader committed this port for the same object. What it published may arrive only now, so nothing may change.
             lease = self.ipam.restore(replace(lease, owner=key, uid=uid, provider=request.provider))
             self._lease_added(lease)
-        elif lease and lease.uid != uid:
-            if request.port in self._claims and _names_collide(request, key, lease):
-                message = f"port {request.port} belongs to {lease.owner}; one of the two needs another name"
-                raise Refused(
-                    Invalid(message, reason="PortNameConflict"), message, [(lease.subnet, address) for address in lease.addresses]
-                )
-            is_ip_object = key.resource == IPS.resource
-            if request.sticky and not request.recorded:
-                self._change(key, uid, request, lease)
-            elif request.sticky and self.ipam.has_from(request.port, request.subnets) and set(request.addresses) <= set(lease.addresses):
-                if not is_ip_object or not lease.uid:  # the object that had it no longer needs it
-                    self.ipam.release(request.port)
-                    self._lease_added(self.ipam.restore(replace(lease, owner=key, uid=uid, provider=request.provider)))
-            else:
-                self._release(request.port)
-                lease = None
+        elif lease and lease.uid != uid and not self._inherit(key, uid, request, lease):
+            self._release(request.port)
+            lease = None
         if lease is None:
             self._lease_added(self._allocate(key, uid, request))
         elif not request.recorded and lease.uid == uid and not self.ipam.fits(request):  # its author wants something else now
@@ -276,6 +264,24 @@ class AddressClaims:
             self.ipam.kept_ports.add(request.port, request.kept_in)
         self._unclaimed.pop(request.port, None)
         self.ports_without_object.pop(request.port, None)
+
+    def _inherit(self, key: Key, uid: str, request: AddressRequest, lease: AddressLease) -> bool:
+        """Passes on the *lease* of another object with the same port, if *request* is sticky and fits. Returns whether the lease stays."""
+        if request.port in self._claims and _names_collide(request, key, lease):
+            message = f"port {request.port} belongs to {lease.owner}; one of the two needs another name"
+            addresses = [(lease.subnet, address) for address in lease.addresses]
+            raise Refused(Invalid(message, reason="PortNameConflict"), message, addresses)
+        if not request.sticky:
+            return False
+        if not request.recorded:
+            self._change(key, uid, request, lease)
+            return True
+        if not self.ipam.has_from(request.port, request.subnets) or not set(request.addresses) <= set(lease.addresses):
+            return False
+        if key.resource != IPS.resource or not lease.uid:  # the object that had it no longer needs it
+            self.ipam.release(request.port)
+            self._lease_added(self.ipam.restore(replace(lease, owner=key, uid=uid, provider=request.provider)))
+        return True
 
     def _change(self, key: Key, uid: str, request: AddressRequest, lease: AddressLease) -> None:
         """The port has *lease*, of the same object or of one that had its name before. It keeps of that what fits *request*."""

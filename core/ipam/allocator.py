@@ -214,18 +214,7 @@ class Ipam:
         constraints = _constraints(request)._replace(pool=pool)
         current_subnet = self._subnet_of_port.get(request.port)
         if current_subnet is None:
-            if subnet.max_ports and not request.recorded and len(subnet.ports) >= subnet.max_ports:
-                limit = "OVN has no room for more with tunnels of type vxlan"
-                message = f"subnet {name} has {subnet.max_ports} ports, and {limit}; use another subnet"
-                raise Invalid(message, reason="NoRoom")
-            if request.node and not request.addresses:
-                try:
-                    used_on_node = self._pod_addresses.on(request.node)
-                    return self._grant(subnet, request, owner, uid, constraints._replace(skip=used_on_node))
-                except Invalid as invalid:
-                    if invalid.reason != "NoAvailableAddress":
-                        raise
-            return self._grant(subnet, request, owner, uid, constraints)
+            return self._grant_to_new_port(subnet, request, owner, uid, constraints)
         held = current_subnet.ports[request.port]
         if (held.owner, held.uid) == (owner, uid):
             satisfied = _satisfied(held, current_subnet, constraints)
@@ -408,6 +397,23 @@ class Ipam:
         if name not in self._subnets:
             raise Invalid(f"subnet {name} does not exist or is not valid; create or correct it, or choose another", reason="NoSubnet")
         return self._subnets[name]
+
+    def _grant_to_new_port(
+        self, subnet: SubnetLeases, request: AddressRequest, owner: Key, uid: str, constraints: AddressConstraints
+    ) -> AddressLease:
+        """Prefers addresses that no other Pod of the node has."""
+        if subnet.max_ports and not request.recorded and len(subnet.ports) >= subnet.max_ports:
+            limit = "OVN has no room for more with tunnels of type vxlan"
+            message = f"subnet {subnet.name} has {subnet.max_ports} ports, and {limit}; use another subnet"
+            raise Invalid(message, reason="NoRoom")
+        if request.node and not request.addresses:
+            try:
+                used_on_node = self._pod_addresses.on(request.node)
+                return self._grant(subnet, request, owner, uid, constraints._replace(skip=used_on_node))
+            except Invalid as invalid:
+                if invalid.reason != "NoAvailableAddress":
+                    raise
+        return self._grant(subnet, request, owner, uid, constraints)
 
     def _grant(
         self, subnet: SubnetLeases, request: AddressRequest, owner: Key, uid: str, constraints: AddressConstraints | None
