@@ -4,20 +4,26 @@ from __future__ import annotations
 
 import asyncio
 import struct
-from collections.abc import Callable, Collection, Iterator, Sequence
+from collections.abc import Awaitable, Callable, Collection, Iterator, Sequence
+from contextlib import closing
+from pathlib import Path
 from typing import NamedTuple, Protocol
 
 import structlog
 
+from ovnloom.core.desired.host import BRIDGE
+from ovnloom.core.kube import backoff
 from ovnloom.sdk import openflow
 from ovnloom.sdk.openflow import Field
 
-__all__ = ["REMOVED", "Listener", "Pattern", "Send", "Update", "follow"]
+__all__ = ["REMOVED", "Listener", "Pattern", "Send", "Update", "follow", "stay_connected"]
 
 log = structlog.get_logger()
 
 INITIAL, ADDED, REMOVED, MODIFIED, _PAUSED, _RESUMED = 0, 1, 2, 3, 5, 6  # events of a monitor
 _VERSION, _MULTIPART_REQUEST, _MULTIPART_REPLY, _FLOW_MONITOR = 5, 18, 19, 16
+_LONGEST_PAUSE = 5.0  # seconds between two connections
+Serve = Callable[[asyncio.StreamReader, asyncio.StreamWriter], Awaitable[None]]
 Send = Callable[[int, bytes], None]  # takes the type of a message, and its body
 
 
@@ -65,6 +71,30 @@ class Listener(Protocol):
 
     def settled(self) -> None:
         """The switch has reported a whole change, which may remove and add one flow."""
+
+
+async def stay_connected(folder: Path, name: str, serve: Serve, wait: Callable[[], Awaitable[object]] | None = None) -> None:
+    """Calls *serve* with an OpenFlow connection to the bridge, and with a new one whenever that ends or fails. Runs until cancelled.
+
+    *folder* has the sockets of Open vSwitch. *name* is for the log. *wait* is awaited before each connection.
+    """
+    path = folder / f"{BRIDGE}.mgmt"
+    loop = asyncio.get_running_loop()
+    failures = 0
+    while True:
+        if wait:
+            await wait()
+        began = loop.time()
+        try:
+            reader, writer = await asyncio.open_unix_connection(path)
+            with closing(writer):
+                await serve(reader, writer)
+        except (OSError, asyncio.IncompleteReadError) as error:
+            log.warning("flows.interrupted", flows=name, socket=str(path), reason=str(error))
+        except Exception:  # Pods come and go all the same
+            log.exception("flows.failed", flows=name)
+        failures = 1 if loop.time() - began > _LONGEST_PAUSE else failures + 1
+        await asyncio.sleep(backoff.delay(failures, first=0.2, most=_LONGEST_PAUSE))
 
 
 async def follow(

@@ -3,41 +3,24 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Awaitable, Callable, Collection
-from contextlib import closing
+from collections.abc import Callable, Collection
 from functools import partial
-from pathlib import Path
 
 import structlog
 
 from ovnloom.agent.switch.ovs import Switch
+from ovnloom.agent.switch.vswitchd import database_socket
 from ovnloom.core.desired.host import BRIDGE
-from ovnloom.core.kube import backoff
-from ovnloom.sdk import openflow
-from ovnloom.sdk.flow_monitor import Listener, Pattern, Send, follow
+from ovnloom.sdk import flow_monitor, openflow
+from ovnloom.sdk.flow_monitor import Listener, Pattern, Send, Serve, follow
 
 log = structlog.get_logger()
 
-_LONGEST_PAUSE = 10.0  # seconds between two connections
 
-
-async def stay_connected(switch: Switch, name: str, serve: Callable[[asyncio.StreamReader, asyncio.StreamWriter], Awaitable[None]]) -> None:
-    """Calls *serve* with an OpenFlow connection to the bridge, and with a new one whenever that ends. *name* is for the log."""
-    path, failures = Path(switch.endpoint.removeprefix("unix:")).with_name(f"{BRIDGE}.mgmt"), 0
-    loop = asyncio.get_running_loop()
-    while True:
-        await switch.changes.wait_until(lambda: switch.connected and BRIDGE in switch.bridges)
-        began = loop.time()
-        try:
-            reader, writer = await asyncio.open_unix_connection(path)
-            with closing(writer):
-                await serve(reader, writer)
-        except (OSError, asyncio.IncompleteReadError) as error:
-            log.warning("flows.interrupted", flows=name, socket=str(path), reason=str(error))
-        except Exception:  # pods come and go all the same
-            log.exception("flows.failed", flows=name)
-        failures = 1 if loop.time() - began > _LONGEST_PAUSE else failures + 1
-        await asyncio.sleep(backoff.delay(failures, first=0.2, most=_LONGEST_PAUSE))
+async def stay_connected(switch: Switch, name: str, serve: Serve) -> None:
+    """Like ``flow_monitor.stay_connected``, but connects as soon as the switch's database has the bridge."""
+    has_bridge = partial(switch.changes.wait_until, lambda: switch.connected and BRIDGE in switch.bridges)
+    await flow_monitor.stay_connected(database_socket(switch).parent, name, serve, has_bridge)
 
 
 async def monitor_flows(switch: Switch, name: str, patterns: Collection[Pattern], listener: Callable[[Send], Listener]) -> None:

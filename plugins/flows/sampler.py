@@ -5,8 +5,7 @@ from __future__ import annotations
 import asyncio
 import time
 from collections import Counter
-from collections.abc import Awaitable, Callable
-from contextlib import closing, suppress
+from contextlib import suppress
 from functools import partial
 from pathlib import Path
 
@@ -17,14 +16,12 @@ from ovnloom.plugins.flows import samples, taps
 from ovnloom.plugins.flows.samples import MAX_SAMPLES, Report, Sample
 from ovnloom.sdk import flow_monitor, openflow, ovn
 from ovnloom.sdk.flow_monitor import Send, Update
-from ovnloom.sdk.node import BRIDGE
 from ovnloom.sdk.pipeline import Pipeline, PipelineWatch, Signature, Unsupported
 
 log = structlog.get_logger()
 
 BATCH = 0.15  # seconds in which equal samples become one
 MAX_AGE = 60.0  # seconds that samples wait for the collector; later their addresses may belong to other Pods
-RECONNECT = 1.0  # seconds
 _METER_EXISTS = bytes.fromhex("000c0001")
 
 
@@ -93,8 +90,8 @@ class Sampler:
         self._former = layout
         follow = partial(flow_monitor.follow, "flows", [*wanted.patterns, *Signature.PATTERNS], partial(_Tapper, layout, wanted))
         async with asyncio.TaskGroup() as tasks:
-            tasks.create_task(self._stay_connected(follow))
-            tasks.create_task(self._stay_connected(self._receive))
+            tasks.create_task(flow_monitor.stay_connected(self._folder, "taps", follow))
+            tasks.create_task(flow_monitor.stay_connected(self._folder, "samples", self._receive))
 
     async def report(self) -> Report:
         """Waits until there is something to report."""
@@ -116,14 +113,6 @@ class Sampler:
             ports = {row["ofport"]: row["external_ids"] for result in results for row in ovn.rows(result)}
             return {number: f"{ids.get('pod_namespace')}/{ids['pod_name']}" for number, ids in ports.items() if "pod_name" in ids}
         return {}
-
-    async def _stay_connected(self, serve: Callable[[asyncio.StreamReader, asyncio.StreamWriter], Awaitable[None]]) -> None:
-        while True:
-            with suppress(OSError, asyncio.IncompleteReadError):  # the agent says when the switch is away
-                reader, writer = await asyncio.open_unix_connection(self._folder / f"{BRIDGE}.mgmt")
-                with closing(writer):
-                    await serve(reader, writer)
-            await asyncio.sleep(RECONNECT)
 
     async def _receive(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         """A meter that drops also lets packets through, so its count is read within two seconds after one."""

@@ -9,8 +9,9 @@ of the running ovn-controller then has to agree with that.
 from __future__ import annotations
 
 import asyncio
+import time
 from collections.abc import Callable, Coroutine
-from contextlib import closing, suppress
+from functools import partial
 from itertools import chain
 from pathlib import Path
 from typing import Any
@@ -18,7 +19,6 @@ from typing import Any
 import structlog
 
 from ovnloom.core.base.wait import Signal
-from ovnloom.core.desired.host import BRIDGE
 from ovnloom.core.kube import backoff
 from ovnloom.core.ovn.remote import control
 from ovnloom.sdk import flow_monitor
@@ -30,7 +30,8 @@ from ovnloom.sdk.pipeline.releases import RELEASES
 log = structlog.get_logger()
 
 _LAST_TABLES = frozenset(Pipeline(release, release).table(LAST_STAGE) for release in RELEASES)
-_LONGEST_PAUSE = 5.0  # seconds between two tries to reach the switch or ovn-controller
+_LONGEST_PAUSE = 5.0  # seconds between two questions to ovn-controller
+MAX_SILENT = 60.0  # seconds without its first answer, after which its version counts as unknown
 
 
 def is_logical(flow: Update) -> bool:
@@ -82,8 +83,9 @@ class PipelineWatch:
 
     async def run(self) -> None:
         """Runs until cancelled."""
+        follow = partial(flow_monitor.follow, "pipeline", Signature.PATTERNS, self._connected)
         async with asyncio.TaskGroup() as tasks:
-            tasks.create_task(self._monitor())
+            tasks.create_task(flow_monitor.stay_connected(self._switch_folder, "pipeline", follow))
             tasks.create_task(self._judge())
 
     async def keep(self, job: Callable[[Pipeline | Unsupported], Coroutine[Any, Any, None]]) -> None:
@@ -98,17 +100,6 @@ class PipelineWatch:
     async def _wait_for_another(self, layout: Pipeline | Unsupported) -> None:
         await self.changes.wait_until(lambda: self.current != layout)
 
-    async def _monitor(self) -> None:
-        failures = 0
-        while True:
-            with suppress(OSError, asyncio.IncompleteReadError):  # the agent says when the switch is away
-                reader, writer = await asyncio.open_unix_connection(self._switch_folder / f"{BRIDGE}.mgmt")
-                failures = 0
-                with closing(writer):
-                    await flow_monitor.follow("pipeline", Signature.PATTERNS, self._connected, reader, writer)
-            failures += 1
-            await asyncio.sleep(backoff.delay(failures, first=0.2, most=_LONGEST_PAUSE))
-
     def _connected(self, send: Send) -> _Listener:
         self._signature = Signature()
         return _Listener(self._signature, self._outdated.set)
@@ -119,28 +110,33 @@ class PipelineWatch:
             self._outdated.clear()
             version = await self._controller_version()
             layout = _layout(version, self._signature)
-            if layout is None or layout == self.current:
-                continue
-            if isinstance(layout, Unsupported):
-                log.warning("pipeline.unsupported", reason=layout.reason)
-            else:
-                log.info("pipeline.found", controller=version, northd=layout.northd.series)
-            self.current = layout
-            self.changes.changed()
+            if layout is not None:
+                self._publish(layout)
+
+    def _publish(self, layout: Pipeline | Unsupported) -> None:
+        if layout == self.current:
+            return
+        if isinstance(layout, Unsupported):
+            log.warning("pipeline.unsupported", reason=layout.reason)
+        else:
+            log.info("pipeline.found", controller=layout.controller.series, northd=layout.northd.series)
+        self.current = layout
+        self.changes.changed()
 
     async def _controller_version(self) -> str:
         """Waits until ovn-controller answers."""
+        deadline = time.monotonic() + MAX_SILENT
         failures = 0
         while True:
             try:
                 pid = int((self._ovn_folder / "ovn-controller.pid").read_text())
                 answer = await control(f"{self._ovn_folder}/ovn-controller.{pid}.ctl", "version")
                 return answer.partition("\n")[0].rpartition(" ")[2]
-            except (OSError, ValueError) as error:
+            except (OSError, ValueError):
                 failures += 1
-                if failures > 4 and failures.bit_count() == 1:
-                    log.warning("pipeline.no_version", daemon="ovn-controller", reason=str(error))
-                await asyncio.sleep(backoff.delay(failures, first=0.2, most=_LONGEST_PAUSE))
+            if self.current is None and not self._signature.is_empty and time.monotonic() > deadline:
+                self._publish(Unsupported(f"ovn-controller does not tell its version at its socket in {self._ovn_folder}"))
+            await asyncio.sleep(backoff.delay(failures, first=0.2, most=_LONGEST_PAUSE))
 
 
 class _Listener:

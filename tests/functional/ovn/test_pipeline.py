@@ -6,12 +6,14 @@ import asyncio
 import re
 from collections.abc import Callable
 from contextlib import AsyncExitStack
+from pathlib import Path
 
 import pytest
 
 from ovnloom.agent.base.metrics import OVN_UNSUPPORTED
 from ovnloom.agent.flows import fragments, hairpin, nat_announcements
-from ovnloom.sdk.pipeline import Pipeline, Unsupported, releases
+from ovnloom.sdk.pipeline import Pipeline, PipelineWatch, Unsupported, releases
+from ovnloom.sdk.pipeline import watch as pipeline_watch
 from ovnloom.sdk.testing import pod
 from tests.agent.conftest import Bed, a_node, bed
 from tests.functional.gateway.live import LiveCluster, live_cluster
@@ -50,7 +52,7 @@ async def test_each_stage_is_in_the_table_that_the_release_names(bed: Bed) -> No
         assert isinstance(pipeline, Pipeline)
         listed = bed.node.run("ovn-sbctl", f"--db={live.ovn.ovn.remote('sb')}", "--uuid", "lflow-list")
         stage_of = {int(cookie, 16): stage for cookie, stage in re.findall(r"uuid=(0x\w+), table=\d+ *\((\w+)", listed)}
-        of_ovn = [flow for flow in bridge_flows(live) if flow[0] not in OUR_COOKIES]
+        of_ovn = [flow for flow in bridge_flows(live) if flow[0] < 2**32]
 
         tables = {stage_of[cookie]: table for cookie, table, _ in of_ovn if cookie in stage_of}
         for stage in pipeline.northd.stages:
@@ -85,3 +87,14 @@ async def test_with_an_unknown_version_pods_talk_and_the_agent_has_no_flows_ther
         await restart_controller(live, "ovn-controller", lambda layout: isinstance(layout, Pipeline))
         assert our_cookies(live) == OUR_COOKIES and not flows.warning
         assert OVN_UNSUPPORTED._value.get() == 0
+
+
+async def test_an_ovn_controller_that_never_answers_is_reported(bed: Bed, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(pipeline_watch, "MAX_SILENT", 0.0)
+    async with live_cluster(bed) as live:
+        await live.apply(pod("web", "d", "node1"))
+        watch = PipelineWatch(bed.node.home, ovn_folder=tmp_path)
+        watching = asyncio.create_task(watch.run())
+        layout = await asyncio.wait_for(watch.changes.wait_for(lambda: watch.current), PATIENCE)
+        watching.cancel()
+    assert isinstance(layout, Unsupported) and "does not tell its version" in layout.reason
