@@ -11,9 +11,8 @@ from pathlib import Path
 import msgspec
 import structlog
 
-from ovnloom.cli import certificates
-from ovnloom.cli.certificate_times import validity
-from ovnloom.cli.certificates import AUTHORITY, PAIR, REQUESTS, SigningRequest
+from ovnloom.central import certificates
+from ovnloom.central.certificates import AUTHORITY, PAIR, REQUESTS, SigningRequest
 from ovnloom.core.base.errors import ConfigError
 from ovnloom.core.kube.cache import Cache
 from ovnloom.core.kube.client import ApiError, Client
@@ -21,6 +20,7 @@ from ovnloom.core.kube.names import SIGNER
 from ovnloom.core.kube.reflector import Reflector
 from ovnloom.core.kube.resource import Key, Kind, Object
 from ovnloom.sdk import pki
+from ovnloom.sdk.internal.certificate_times import validity
 
 log = structlog.get_logger()
 

@@ -112,10 +112,10 @@ def controller(
 ) -> None:
     """kube-ovn-controller: makes the northbound database follow the Kubernetes API."""
     _save_memory()
-    from ovnloom.cli import certificate_times
     from ovnloom.core.plugin_host import loading, plugins
     from ovnloom.core.process.admission import Listener
     from ovnloom.core.process.controller import Controller, Options
+    from ovnloom.sdk.internal import certificate_times
 
     settings = _settings(config, log_level)
     enabled = loading.load(plugins.CONTROLLER, settings)
@@ -161,7 +161,7 @@ def agent(
     """kube-ovn-cni: makes this node's kernel and switch follow, and serves the CNI."""
     _save_memory()
     from ovnloom.agent import main as daemon
-    from ovnloom.cli import certificate_times
+    from ovnloom.sdk.internal import certificate_times
 
     settings = _settings(config, log_level)
     if not node:
@@ -189,7 +189,7 @@ def central(
     log_level: LogLevel = "info",
 ) -> None:
     """Runs beside OVN's databases: labels this ovn-central pod with what it leads, and says which node may report a health check."""
-    from ovnloom.cli import central as command
+    from ovnloom.central import main as command
     from ovnloom.core.process import log
 
     log.configure(log_level)
@@ -208,7 +208,7 @@ def signer(
 ) -> None:
     """Signs the certificates with which nodes connect to the southbound database."""
     _save_memory()
-    from ovnloom.cli import signer as command
+    from ovnloom.central import signer as command
     from ovnloom.core.process import log
 
     log.configure(log_level)

@@ -26,7 +26,7 @@ from ovnloom.sandbox.roots import EPOCH, Root, product_root
 NAME = "docker.io/ovnloom/ovnloom:dev"
 DOCKERFILE = CHECKOUT / "deploy" / "image" / "Dockerfile"
 # What the last layer is made of, by top folder, and what the layers below it are made of.
-SOURCES = ("core", "sdk", "cli", "plugins", "agent", "cni")
+SOURCES = ("core", "sdk", "cli", "plugins", "agent", "central", "cni")
 DEPENDENCIES = ("cni", "deploy/image", "pyproject.toml")
 WRITING = Lock()
 

@@ -14,67 +14,17 @@ from ovnloom.cli.kubectl_ko.controller import ovnloom_argv
 from ovnloom.cli.kubectl_ko.database import NB, backup, central_pods, database_name, member_addresses
 from ovnloom.cli.kubectl_ko.errors import CommandError
 
-# Runs in each member of ovn-central for as long as the restore takes, and calls the functions that are named on standard input. $1 is the
-# stamp in the names of files, $FIRST the first process of the container. However standard input ends, the last lines undo what was stopped:
-# the server starts again, with the old database unless the last of `start` and `stop` was `start`.
-MEMBER_SCRIPT = r"""
-base=ovnnb_db run=${RUN_DIR:-/run/ovn} started="" slowing=""
-cd "${DB_DIR:-/etc/ovn}" || exit
-file=$PWD/$base.db new=$base.db.new-$1 before=$base.db.before-$1
-northd() { ovs-appctl -T 10 -t $run/ovn-northd.ctl "$@"; }
-pause() { northd pause || :; }
-slow_down() { # a northd of OVN 25.03 that is paused takes a whole CPU, on each master: it gets a tenth of the time until this script ends
-  while kill -0 $$; do
-    kill -STOP "$1"; sleep 0.9
-    kill -CONT "$1"; sleep 0.1
-  done
-}
-resume() { # a northd that knows the old cluster takes the new one for outdated, so another is started
-  if [ -n "$started" ]; then northd exit; else northd resume; fi
-}
-keepers() { kill "$1" $(pgrep -P ${FIRST:-1}); } # they start a daemon again when it ends
-in_use() { pgrep -f "$file" >/dev/null; }
-stop() { # the northbound server
-  keepers -STOP || return
-  rm -f $run/$base.caught-up
-  ovs-appctl -T 10 -t $run/$base.ctl exit
-  for _ in {1..100}; do in_use || return 0; sleep 0.1; done
-  pkill -KILL -f "$file"; sleep 0.5; ! in_use
-}
-start() { keepers -CONT; }
-await() { # until the database is served here
-  for _ in {1..600}; do [ ! -e $run/$base.caught-up ] || return 0; sleep 0.1; done
-  echo "after a minute it is not served"; return 1
-}
-index() { # how long this member's log is
-  local databases='{"op":"select","table":"Database","where":[["name","==","OVN_Northbound"]],"columns":["index"]}'
-  ovsdb-client -t 5 query unix:$run/$base.sock "[\"_Server\",$databases]" | grep -o '"index":[0-9]*' || echo '"index":0'
-}
-copy() { if ovsdb-tool db-is-clustered $file; then ovsdb-tool cluster-to-standalone $new $file; else cp $file $new; fi; }
-check() { [ "$(ovsdb-tool db-name $new)" = OVN_Northbound ] && ovsdb-tool query $new '["OVN_Northbound"]' >/dev/null; }
-exchange() { # the first member has a new file; the others have none, and join it
-  if [ -e $file ]; then mv $file $before && echo kept; fi
-  [ ! -e $new ] || mv $new $file
-}
-restore_before() { [ ! -e $before ] || mv -f $before $file; }
-while read -r number function; do
-  case $function in start) started=1 ;; stop) started="" ;; esac
-  if said=$($function 2>&1 | tr '\n' ' '; exit ${PIPESTATUS[0]}); then echo "$number ok $said"; else echo "$number failed $said"; fi
-  if [ $function = pause ] && paused=$(cat $run/ovn-northd.pid); then slow_down $paused >/dev/null 2>&1 & slowing=$!; fi
-done
-{ [ -z "$slowing" ] || { kill $slowing; wait $slowing; kill -CONT $paused; }
-  [ -n "$started" ] || restore_before; rm -f $new; start; resume; } >/dev/null 2>&1
-"""
+MEMBER_MODULE = "ovnloom.central.databases"  # its restore.py describes the steps
 SEND_FILE = 'cd "${DB_DIR:-/etc/ovn}" && cat "$1"'
 RECEIVE_FILE = 'umask 077; cd "${DB_DIR:-/etc/ovn}" && cat >"$1"'
 
 
 class Member:
-    """A member of ovn-central with ``MEMBER_SCRIPT`` running in it until the block ends, or this process."""
+    """A member of ovn-central which runs the steps of a restore until the block ends, or this process."""
 
     def __init__(self, cluster: Cluster, pod: Pod, stamp: str) -> None:
         self.pod, self._calls = pod, 0
-        argv = cluster.exec_argv(pod, "bash", "-c", MEMBER_SCRIPT, "bash", stamp, stdin=True)
+        argv = cluster.exec_argv(pod, "python3", "-m", MEMBER_MODULE, "restore", "nb", stamp, stdin=True)
         self._process = subprocess.Popen(argv, stdin=subprocess.PIPE, stdout=subprocess.PIPE, start_new_session=True)
 
     def __enter__(self) -> Member:
@@ -85,7 +35,7 @@ class Member:
             self._process.communicate()
 
     def call(self, function: str) -> None:
-        """Of the script; ``result`` waits for it."""
+        """Begins a step; ``result`` waits for it."""
         assert self._process.stdin
         self._calls += 1
         with suppress(OSError):  # then there is no result either
@@ -124,15 +74,9 @@ def restore(cluster: Cluster, file: Path | None) -> None:
             "start it, or take it out of MASTER_NODES, and try again; nothing was changed"
         )
     for pod in pods:
-        try:
-            cluster.exec(pod, "true")
-        except CommandError as error:
-            raise CommandError(
-                f"{pod.name} on {pod.node} does not answer: {error}; nothing was changed. If the node is gone for good, "
-                "delete it with `kubectl delete node`, and upgrade the chart: then the other members go on without it"
-            ) from None
+        check_member(cluster, pod)
     stamp = time.strftime("%Y%m%d%H%M%S")
-    new_file = f"ovnnb_db.db.new-{stamp}"  # as the script calls it
+    new_file = f"ovnnb_db.db.new-{stamp}"  # as the members call it
     way_back = None
     if file:
         check_backup(file)
@@ -148,7 +92,7 @@ def restore(cluster: Cluster, file: Path | None) -> None:
             output(cluster.exec_argv(pods[0], "sh", "-c", RECEIVE_FILE, "sh", new_file, stdin=True), file.read_bytes())
             call_all(members[:1], "check")
         call_all(members, "pause")
-        indexes = [int(printed.rpartition(":")[2] or 0) for printed in call_all(members, "index")]
+        indexes = [int(printed) for printed in call_all(members, "index")]
         call_all(members, "stop")
         newest = members[indexes.index(max(indexes))]
         if not file:
@@ -179,6 +123,23 @@ def restore(cluster: Cluster, file: Path | None) -> None:
     print(f"The northbound database is {file or f'the copy on {newest.pod.node}'}{newer}; all nodes follow it.")
     if way_back:
         print(f"To go back: kubectl ko nb restore {way_back.name}")
+
+
+def check_member(cluster: Cluster, pod: Pod) -> None:
+    """Raises ``CommandError`` unless *pod* can take part in a restore."""
+    try:
+        cluster.exec(pod, "true")
+    except CommandError as error:
+        raise CommandError(
+            f"{pod.name} on {pod.node} does not answer: {error}; nothing was changed. If the node is gone for good, "
+            "delete it with `kubectl delete node`, and upgrade the chart: then the other members go on without it"
+        ) from None
+    try:
+        cluster.exec(pod, "python3", "-c", f"import {MEMBER_MODULE}")
+    except CommandError:
+        raise CommandError(
+            f"{pod.name} on {pod.node} runs ovnloom 0.3.0 or older: use the kubectl-ko of that release; nothing was changed"
+        ) from None
 
 
 def check_backup(file: Path) -> None:

@@ -40,6 +40,7 @@ COPY sdk /src/ovnloom/sdk
 COPY cli /src/ovnloom/cli
 COPY plugins /src/ovnloom/plugins
 COPY agent /src/ovnloom/agent
+COPY central /src/ovnloom/central
 COPY cni /src/ovnloom/cni
 RUN find /src -name __pycache__ -prune -exec rm -rf {} + \
  && /opt/ovnloom/bin/python -m compileall -q --invalidation-mode checked-hash -s /src -p /opt/ovnloom/src /src

@@ -30,6 +30,7 @@ class Release:
     """OVN *series*, from the patch release *patch* on. *stages* has the numbers that northd gives them, as in ``ovn-sbctl lflow-list``.
 
     *vip_register* is where the flow of a VIP matches the protocol (bits 16 to 23) and the port; empty: in the packet.
+    *external_arp* is the bit of ``STAGE_BITS`` for ARP requests from a physical network, if some patch releases drop those.
     """
 
     series: str
@@ -37,6 +38,7 @@ class Release:
     tables: Tables
     stages: Mapping[str, int] = field(hash=False)
     vip_register: str = ""
+    external_arp: int = 0
 
 
 _25_03_0 = Release(
@@ -118,8 +120,10 @@ _26_03_0 = Release(
         "lr_out_undnat": 1,
     },
     vip_register="reg1",
+    external_arp=1 << 22,
 )
 RELEASES = (_25_03_0, _25_03_1, _26_03_0)  # oldest first
+LOSE_PORT_GROUPS = ("26.03.0", "26.03.1")  # central/port_groups.py
 
 # The rest is the same in all of them.
 
@@ -157,6 +161,7 @@ FREE_FLAGS = (1 << 25, 1 << 26, 1 << 27)
 
 BALANCED = 1 << 1  # in ct_mark: a load balancer has translated the connection
 ACL_PRIORITIES = range(1000, 33768)  # of the flows of ACLs
+DROP_EXTERNAL_ARP_PRIORITY = 70  # in ls_in_apply_port_sec. The exceptions have 75 and more
 ADVERTISE_NEIGHBOR = 3  # the opcode of the action nd_na
 
 # Tables that OVN does not use. deploy/image/scripts/flows.py has 250.

@@ -8,8 +8,8 @@ from pathlib import Path
 import pytest
 from structlog.testing import capture_logs
 
+from ovnloom.central.certificates import AUTHORITY, PAIR
 from ovnloom.cli import certificate
-from ovnloom.cli.certificates import AUTHORITY, PAIR
 from tests.core.test_certificate_times import certificate as made
 
 

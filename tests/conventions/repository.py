@@ -12,7 +12,7 @@ from ovnloom.sdk.readme import blocks, code, sections, table
 __all__ = ["blocks", "code", "sections", "table"]  # and what is defined here
 
 ROOT = Path(__file__).resolve().parents[2]
-PARTS = ("core", "sdk", "cli", "plugins", "agent", "cni", "sandbox", "deploy", "tests")
+PARTS = ("core", "sdk", "cli", "plugins", "agent", "central", "cni", "sandbox", "deploy", "tests")
 PLUGINS = ROOT / "plugins"
 # Not ours to judge: made by programs, or the links that give the parts their import name.
 SKIPPED = {"__pycache__", "build", "dist", "node_modules", "ovnloom"}

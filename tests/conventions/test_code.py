@@ -56,15 +56,15 @@ STARTED = {
 def test_no_module_lies_idle() -> None:
     """Each module of the product is imported by another one: what only its own test uses is deleted."""
     imported = set()
-    for path in repository.python("core", "sdk", "plugins", "agent", "cli", "cni", "sandbox"):
+    for path in repository.python("core", "sdk", "plugins", "agent", "central", "cli", "cni", "sandbox"):
         for node in rules.statements(repository.tree(path)):
             if isinstance(node, ast.ImportFrom) and node.module:
                 imported |= {node.module, *(f"{node.module}.{alias.name}" for alias in node.names)}
             elif isinstance(node, ast.Import):
                 imported |= {alias.name for alias in node.names}
-    modules = {p: "ovnloom." + ".".join(p.with_suffix("").parts) for p in repository.python("core", "agent", "cli", "plugins")}
+    modules = {p: "ovnloom." + ".".join(p.with_suffix("").parts) for p in repository.python("core", "agent", "central", "cli", "plugins")}
     entries = {f"ovnloom.plugins.{name}.{module}" for name in repository.plugins() for module in ("plugin", "agent")}
-    modules = {p: name for p, name in modules.items() if p.name != "__init__.py"}
+    modules = {p: name for p, name in modules.items() if p.name not in ("__init__.py", "__main__.py")}
     idle = [str(p) for p, name in modules.items() if name not in imported | STARTED | entries]
     assert not idle, idle
 
@@ -79,7 +79,7 @@ def test_no_feature_has_its_name_in_core() -> None:
 
 def test_keys_are_spelled_once() -> None:
     alone = Path("cli/kubectl_ko")  # runs on users' machines without the rest
-    paths = [p for p in repository.python("core", "sdk", "plugins", "agent", "cli") if alone not in p.parents]
+    paths = [p for p in repository.python("core", "sdk", "plugins", "agent", "central", "cli") if alone not in p.parents]
     counts = Counter(key for path in paths for key in rules.spelled_keys(repository.tree(path)))
     assert not [key for key, count in counts.items() if count > 1], "a key that several parts share belongs in sdk/names.py"
 
@@ -101,7 +101,7 @@ def test_priorities_are_reserved() -> None:
 
 
 def test_metric_names() -> None:
-    found = {p: list(rules.metric_names(repository.tree(p))) for p in repository.python("core", "plugins", "agent", "cli")}
+    found = {p: list(rules.metric_names(repository.tree(p))) for p in repository.python("core", "plugins", "agent", "central", "cli")}
     assert not faults(found), faults(found)
 
 

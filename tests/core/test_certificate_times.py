@@ -7,8 +7,8 @@ from pathlib import Path
 import pytest
 from prometheus_client import CollectorRegistry
 
-from ovnloom.cli import certificate_times
-from ovnloom.cli.certificate_times import validity
+from ovnloom.sdk.internal import certificate_times
+from ovnloom.sdk.internal.certificate_times import validity
 from tests.openssl import openssl
 
 

@@ -14,14 +14,19 @@ from pathlib import Path
 from ovnloom.sandbox.ready import until
 
 SCRIPTS = Path(__file__).resolve().parents[2] / "deploy" / "image" / "scripts"
+CENTRAL = SCRIPTS.parents[2] / "central"
+WITH_SOURCES = ("bash", "-c", 'PYTHONPATH=/opt/ovnloom/src${PYTHONPATH:+:$PYTHONPATH} exec "$@"', "-")  # as in the image
 PATH = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
 PATIENCE = 120.0  # seconds
 # Scripts at /mnt, state in /tmp and the usual folders; the root folder itself is shared with others and stays as it is.
 SETUP = """
-root=$1 scripts=$2
+root=$1 scripts=$2 central=$3 earlier=$4
 mount --make-rprivate /
-for folder in tmp run etc/openvswitch var/log; do mkdir -p "$root/$folder"; mount -t tmpfs tmpfs "$root/$folder"; done
+for folder in tmp run opt etc/openvswitch var/log; do mkdir -p "$root/$folder"; mount -t tmpfs tmpfs "$root/$folder"; done
 mkdir "$root/var/log/ovn" "$root/var/log/openvswitch"
+mkdir -p "$root/opt/ovnloom/src/ovnloom"
+cp -r "$central" "$root/opt/ovnloom/src/ovnloom"
+[ -z "$earlier" ] || mount --mkdir --bind "$earlier/usr" "$root/opt/earlier"
 mount --bind "$scripts" "$root/mnt"
 mount -t proc proc "$root/proc"
 mount -t sysfs sysfs "$root/sys"
@@ -29,13 +34,17 @@ mount --bind /dev "$root/dev"
 ip link set lo up
 exec sleep infinity
 """
+WITH_EARLIER_OVN = ("unshare", "-m", "--propagation=unchanged", "sh", "-c", 'mount --bind /opt/earlier /usr && exec "$@"', "-")
 
 
 class Box:
-    def __init__(self, root: Path) -> None:
+    """*earlier* is a root folder with another OVN, which ``WITH_EARLIER_OVN`` runs."""
+
+    def __init__(self, root: Path, earlier: Path | None = None) -> None:
         self.root = root
         self._started: list[subprocess.Popen[bytes]] = []
-        words = ["unshare", "-n", "-m", "-p", "--fork", "--kill-child", "bash", "-euc", SETUP, "-", str(root), str(SCRIPTS)]
+        folders = map(str, (root, SCRIPTS, CENTRAL, earlier or ""))
+        words = ["unshare", "-n", "-m", "-p", "--fork", "--kill-child", "bash", "-euc", SETUP, "-", *folders]
         self._init = subprocess.Popen(words, stdin=subprocess.DEVNULL)
         self.pid = wait_for(self._first_process)
         wait_for(
@@ -48,7 +57,7 @@ class Box:
         return Path(f"/proc/{self._init.pid}/task/{self._init.pid}/children").read_text().strip()
 
     def words(self, program: tuple[str, ...]) -> list[str]:
-        return ["nsenter", "-t", self.pid, "-n", "-m", "-p", "--", "chroot", str(self.root), *program]
+        return ["nsenter", "-t", self.pid, "-n", "-m", "-p", "--", "chroot", str(self.root), *WITH_SOURCES, *program]
 
     def _done(self, program: tuple[str, ...], env: Mapping[str, str]) -> subprocess.CompletedProcess[str]:
         words, whole = self.words(program), {"PATH": PATH, **env}
@@ -70,10 +79,11 @@ class Box:
     def shell(self, command: str, *, check: bool = True, **env: str) -> str:
         return self.run("bash", "-c", command, check=check, **env)
 
-    def start(self, script: str, log: Path, env: Mapping[str, str], *rights: str) -> subprocess.Popen[bytes]:
+    def start(self, script: str, log: Path, env: Mapping[str, str], *rights: str, earlier: bool = False) -> subprocess.Popen[bytes]:
         """Starts one of the scripts as the first process of a pod would be. Its words go to *log*. *rights*: options of setpriv."""
         with log.open("ab") as out:
-            words = self.words(("setsid", "setpriv", "--pdeathsig", "KILL", *rights, "bash", f"/mnt/{script}"))
+            image = WITH_EARLIER_OVN if earlier else ()
+            words = self.words((*image, "setsid", "setpriv", "--pdeathsig", "KILL", *rights, "bash", f"/mnt/{script}"))
             started = subprocess.Popen(words, stdin=subprocess.DEVNULL, stdout=out, stderr=out, env={"PATH": PATH, **env})
         self._started.append(started)
         return started

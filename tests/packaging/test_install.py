@@ -20,9 +20,10 @@ import msgspec
 import pytest
 import structlog
 
-from ovnloom.cli import certificate, certificates
+from ovnloom.central import certificates
+from ovnloom.central.signer import Signer
+from ovnloom.cli import certificate
 from ovnloom.cli.certificate import keep
-from ovnloom.cli.signer import Signer
 from ovnloom.core.base.errors import ConfigError
 from ovnloom.core.kube.client import Client
 from ovnloom.core.kube.kinds import SUBNETS

@@ -8,7 +8,7 @@ from pathlib import Path
 import pytest
 import yaml
 
-from ovnloom.cli.certificates import chassis_of_node
+from ovnloom.central.certificates import chassis_of_node
 from tests.packaging.box import SCRIPTS, Box, wait_for
 from tests.packaging.chart import container, find, render
 from tests.thorough import FULL

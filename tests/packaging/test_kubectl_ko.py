@@ -21,7 +21,7 @@ from ovnloom.cli.kubectl_ko.errors import CommandError, explain_kubectl
 from ovnloom.cli.kubectl_ko.logs import without_secrets
 from ovnloom.cli.kubectl_ko.main import VERBS, main, split
 from ovnloom.cli.kubectl_ko.ovn_trace import Question, Sender
-from ovnloom.cli.kubectl_ko.restore import MEMBER_SCRIPT
+from ovnloom.cli.kubectl_ko.restore import MEMBER_MODULE
 from ovnloom.cli.kubectl_ko.switch import RUN_ATTACHED
 from tests.conventions.repository import blocks, table
 from tests.packaging.box import Box, wait_for
@@ -446,11 +446,9 @@ def stand_in(folder: Path, entries: dict[str, Any], pods: list[Any]) -> None:
 
 def known_to_kubectl(folder: Path, box: Box, members: Members) -> None:
     entries, pods = {}, []
-    for number, process in members.running.items():
+    for number in members.running:
         name, environment = f"central-{number}", members.environment(number)
-        first = Path(f"/proc/{process.pid}/task/{process.pid}/children").read_text().strip()
-        inside = next(line.split()[-1] for line in Path(f"/proc/{first}/status").read_text().splitlines() if line.startswith("NSpid"))
-        words = ["env", f"FIRST={inside}", f"OVN_NB_DB=unix:/tmp/run{number}/ovnnb_db.sock"]
+        words = ["env", f"OVN_NB_DB=unix:/tmp/run{number}/ovnnb_db.sock"]
         words += [f"{key}={value}" for key, value in environment.items()]
         entries[name] = {"argv": [*box.words(()), *words], "environment": {"PATH": os.environ["PATH"]}}
         env = [{"name": "NODE_IPS", "value": environment["NODE_IPS"]}]
@@ -594,7 +592,7 @@ def test_whoever_ends_halfway_leaves_everything_as_it_was(members: Members, tmp_
     """Killed while the server is stopped, or when the new file is in place."""
     members.box.run("ovsdb-tool", "create", "/tmp/db1/ovnnb_db.db.new-1", "/usr/share/ovn/ovn-nb.ovsschema")
     entry = json.loads((tmp_path / "facts.json").read_text())["entries"]["central-1"]
-    argv = [*entry["argv"], "bash", "-c", MEMBER_SCRIPT, "bash", "1"]
+    argv = [*entry["argv"], "python3", "-m", MEMBER_MODULE, "restore", "nb", "1"]
     holder = subprocess.Popen(argv, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True)
     assert holder.stdin and holder.stdout
     for number, verb in enumerate(("pause", "stop", "exchange")[: 2 if last == "stop" else 3]):

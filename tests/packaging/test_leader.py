@@ -10,7 +10,8 @@ from pathlib import Path
 
 import pytest
 
-from ovnloom.cli import central, leader, local_database
+from ovnloom.central import leader, local_database
+from ovnloom.central import main as central
 from ovnloom.core.base.errors import ConfigError
 from ovnloom.core.kube.client import Client
 from tests.functional.apiserver import ApiServer

@@ -9,9 +9,9 @@ from pathlib import Path
 
 import pytest
 
-from ovnloom.cli import bfd_restarts, certificates, row_owners
+from ovnloom.central import bfd_restarts, certificates, row_owners
+from ovnloom.central.signer import hostname
 from ovnloom.cli.migrate.rollback import USE_SHARED_CERTIFICATE
-from ovnloom.cli.signer import hostname
 from ovnloom.sdk import pki
 from tests.packaging.box import PATH, Box, wait_for
 from tests.packaging.members import NEW_CERTIFICATES, Members, put_certificates

@@ -7,7 +7,7 @@ metadata:
 rules:
   - apiGroups: [certificates.k8s.io]
     resources: [certificatesigningrequests]
-    verbs: [create, list, watch]  # what is granted is its own node's only: cli/signer.py
+    verbs: [create, list, watch]  # what is granted is its own node's only: central/signer.py
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole

@@ -146,7 +146,7 @@ def restart(daemon: str) -> None:
 
 
 def require_room() -> None:
-    """After a failed write a Raft member never writes again, but still counts as connected. raft.sh starts it when there is room."""
+    """After a failed write a Raft member never writes again, but still counts as connected. It is started anew when there is room."""
     folder = Path(os.environ.get("DB_DIR", "/etc/ovn"))
     if (disk := os.statvfs(folder)).f_bavail * disk.f_frsize >= MIN_ROOM:
         return

@@ -12,7 +12,7 @@ cd "$(dirname "$0")" || exit 1
 ME=${POD_IP:?POD_IP must name the address of this member}
 NODE_IPS=${NODE_IPS:-$ME}
 . ./keeper.sh
-. ./raft.sh
+. ./databases.sh
 . ./nodes.sh
 TLS_DIR=${TLS_DIR:-/var/run/tls}
 TLS=()
@@ -46,7 +46,7 @@ listen_on() { # the addresses the databases listen on
 # this one's image has.
 local_config() { # local_config nb|sb PORT PROBE_MS
   local file=$RUN_DIR/local-$1.db address schema operations="" names="" n=0
-  schema=$(ovsdb-tool schema-version "$(schema_file "$1")") || return 1
+  schema=$(ovsdb-tool schema-version "$SCHEMA_DIR/ovn-$1.ovsschema") || return 1
   for address in $(listen_on); do
     operations+="{\"op\":\"insert\",\"table\":\"Connection\",\"uuid-name\":\"c$n\",\"row\":{\"target\":\"p$PROTOCOL:$2:$(bracket "$address")\",\"inactivity_probe\":$3,\"external_ids\":[\"map\",[[\"schema\",\"$schema\"]]]}},"
     names+=",[\"named-uuid\",\"c$n\"]"
@@ -65,12 +65,12 @@ server() { # server nb|sb
 orderly() { ovs-appctl -T 3 -t "$RUN_DIR/$1" exit >/dev/null 2>&1 || kill -TERM "$2" 2>/dev/null; } # a Raft leader hands over first
 
 fresh() { rm -f "$RUN_DIR/ovn$1_db.ctl" "$RUN_DIR/ovn$1_db.sock" "$RUN_DIR/ovn$1_db.caught-up" "$RUN_DIR/ovn$1_db.next"; } # what a killed server left answers nobody
-prepare_nb() { fresh nb && prepare_db nb && local_config nb 6641 "${NB_PROBE_INTERVAL:-180000}"; }
-prepare_sb() { fresh sb && prepare_db sb && local_config sb 6642 "${SB_PROBE_INTERVAL:-60000}"; }
+prepare_nb() { fresh nb && databases prepare nb "${LIVED:--}" && local_config nb 6641 "${NB_PROBE_INTERVAL:-180000}"; }
+prepare_sb() { fresh sb && databases prepare sb "${LIVED:--}" && local_config sb 6642 "${SB_PROBE_INTERVAL:-60000}"; }
 run_nb() { log_to ovn/ovsdb-server-nb && server nb; }
 run_sb() { log_to ovn/ovsdb-server-sb && server sb; }
-started_nb() { settle nb "$1" && convert_cluster nb && settled nb && nb_options && move_to_tls nb "$1"; }
-started_sb() { settle sb "$1" && convert_cluster sb && settled sb && sb_init && move_to_tls sb "$1"; }
+started_nb() { settle nb "$1" && nb_options && databases move-to-tls nb "$1"; }
+started_sb() { settle sb "$1" && sb_init && databases move-to-tls sb "$1"; }
 sb_init() { until ovn-sbctl --no-leader-only -t 60 --db="unix:$RUN_DIR/ovnsb_db.sock" init; do sleep 1; done; }
 stop_nb() { orderly ovnnb_db.ctl "$1"; }
 stop_sb() { orderly ovnsb_db.ctl "$1"; }
@@ -88,20 +88,10 @@ ask_when_there() { # ask_when_there DAEMON PID COMMAND…: false if it ended ins
     nap 1
   done
 }
-settled() { touch "$RUN_DIR/ovn$1_db.caught-up"; } # readiness asks for it: the next member may be taken down
-settle() { # settle nb|sb PID: once it serves, trim memory on compaction, catch up, forget what this member was before
+settle() { # settle nb|sb PID: false if the server ended
   ask_when_there "ovn$1_db" "$2" ovsdb-server/memory-trim-on-compaction on || return 1
   add_probe "$1"
-  while :; do
-    # From one member to several: that one alone has the database, and only its restart makes a cluster. So it is the next to be replaced.
-    if [ "$(cluster_elsewhere "$1")" = alone ]; then touch "$RUN_DIR/ovn$1_db.next"; else rm -f "$RUN_DIR/ovn$1_db.next"; fi
-    ! { ovsdb-client -t 2 wait "unix:$RUN_DIR/ovn$1_db.sock" "$(schema_of "$1")" connected; } 2>/dev/null || break
-    ! placeholder_is_done "$1" || { "stop_$1" "$2" && return 1; }
-    kill -0 "$2" 2>/dev/null || return 1
-  done
-  rm -f "$RUN_DIR/ovn$1_db.next"
-  catch_up "$1" "$2" || return 1
-  forget_former_members "$1"
+  databases settle "$1" "$2" && touch "$RUN_DIR/ovn$1_db.caught-up" # readiness asks for it: the next member may be taken down
 }
 # With the backoff, northd rests as long as its last run took. Under churn that makes batches, which cost it and all nodes hardly more than one change.
 nb_options() { # any member may write: a follower passes it on; writing what is there already changes nothing
@@ -146,7 +136,7 @@ run_northd() {
   exec ovn-northd "${paused[@]}" "${LOGGING[@]}" "${TLS[@]}" --pidfile="$RUN_DIR/ovn-northd.pid" --overwrite-pidfile --unixctl="$RUN_DIR/ovn-northd.ctl" \
     --ovnnb-db="$nb" --ovnsb-db="$sb" --n-threads="${OVN_NORTHD_N_THREADS:-1}"
 }
-slow_down() { # slow_down PID FILE: a paused northd of OVN 25.03 takes a whole CPU. While FILE is there it gets a tenth, enough to answer probes
+slow_down() { # slow_down PID FILE: up to OVN 26.03.2, a paused northd takes a whole CPU. While FILE is there it gets a tenth, enough to answer probes
   nap 1
   while [ -e "$2" ] && kill -STOP "$1" 2>/dev/null; do
     nap 0.9
@@ -159,7 +149,7 @@ started_northd() {
   local waiting=$RUN_DIR/ovn-northd.$1.waiting ended=""
   touch "$waiting"
   slow_down "$1" "$waiting" &
-  await_conversion nb "$1" && await_conversion sb "$1" && await_takeover "$1" || ended=yes
+  databases await-schema nb "$1" && databases await-schema sb "$1" && await_takeover "$1" || ended=yes
   rm -f "$waiting"
   [ -n "$ended" ] || ask_when_there ovn-northd "$1" resume # its successor has the same socket, and must stay paused
 }

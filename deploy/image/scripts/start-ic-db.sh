@@ -5,24 +5,20 @@
 # POD_IP     this member's address among them; POD_IPS: every address to listen on
 # TS_NUM     how many transit switches there are
 # ENABLE_SSL, ELECTION_TIMER (ms), IC_NB_PORT (6645), IC_SB_PORT (6646), PROBE_PORT
-# shellcheck disable=SC2317,SC2329  # keeper.sh and raft.sh call the functions
+# shellcheck disable=SC2317,SC2329  # keeper.sh calls the functions
 set -uo pipefail
 umask 077
 cd "$(dirname "$0")" || exit 1
 ME=${POD_IP:?POD_IP must name the address of this member}
 NODE_IPS=${NODE_IPS:-$ME}
 . ./keeper.sh
-. ./raft.sh
+. ./databases.sh
 TLS_DIR=${TLS_DIR:-/var/run/ic-tls}
 TLS=()
 
-# Here the functions of raft.sh get _ic_nb or _ic_sb, so that files and sockets have the names that OVN's tools expect.
-schema_of() { if [ "$1" = _ic_nb ]; then echo OVN_IC_Northbound; else echo OVN_IC_Southbound; fi; }
-schema_file() { echo "$SCHEMA_DIR/ovn${1//_/-}.ovsschema"; }
+# The functions get _ic_nb or _ic_sb, so that files and sockets have the names that OVN's tools expect.
 client_port() { if [ "$1" = _ic_nb ]; then echo "${IC_NB_PORT:-6645}"; else echo "${IC_SB_PORT:-6646}"; fi; }
-raft_port() { echo $(($(client_port "$1") + 2)); }
 socket_of() { echo "unix:$RUN_DIR/ovn$1_db.sock"; }
-connected() { ovsdb-client -t 2 wait "$(socket_of "$1")" "$(schema_of "$1")" connected; } >/dev/null 2>&1
 
 [ "${1:-}" != ready ] || exec ./probes.py interconnect ready
 if [ "$PROTOCOL" = ssl ]; then
@@ -39,20 +35,14 @@ prepare() { # prepare DATABASE READ_ONLY
   local address remotes
   remotes="\"p$(socket_of "$1")\":{}"
   rm -f "$RUN_DIR/ovn$1_db".{ctl,sock,caught-up}
-  prepare_db "$1" || return 1
+  databases prepare "ic-${1#_ic_}" "${LIVED:--}" || return 1
   for address in $(tr , ' ' <<<"${POD_IPS:-$ME}"); do
     remotes+=",\"p$PROTOCOL:$(client_port "$1"):$(bracket "$address")\":{\"read-only\":$2,\"inactivity-probe\":30000}"
   done
   echo "{\"remotes\":{$remotes},\"databases\":{\"$DB_DIR/ovn$1_db.db\":{}}}" >"$RUN_DIR/ovn$1_db.json"
 }
 serve() { exec ovsdb-server "${LOGGING[@]}" "${TLS[@]}" --unixctl="$RUN_DIR/ovn$1_db.ctl" --config-file="$RUN_DIR/ovn$1_db.json"; }
-settle() { # settle DATABASE PID: false if its server ended
-  until await "$RUN_DIR $2" test -S "$RUN_DIR/ovn$1_db.sock" && connected "$1"; do
-    ! placeholder_is_done "$1" || { orderly "$@" && return 1; }
-    kill -0 "$2" 2>/dev/null || return 1
-  done
-  catch_up "$1" "$2" && forget_former_members "$1" && convert_cluster "$1"
-}
+settle() { await "$RUN_DIR $2" test -S "$RUN_DIR/ovn$1_db.sock" && databases settle "ic-${1#_ic_}" "$2"; } # false if its server ended
 orderly() { ovs-appctl -T 3 -t "$RUN_DIR/ovn$1_db.ctl" exit >/dev/null 2>&1 || kill -TERM "$2" 2>/dev/null; }
 
 transit_switches() { # ts, ts1, … with Kube-OVN's blocks. One that has addresses keeps them; those beyond TS_NUM go

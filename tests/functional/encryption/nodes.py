@@ -23,7 +23,7 @@ from datetime import UTC, datetime
 from pathlib import Path
 from typing import Any, TypeVar
 
-from ovnloom.cli import certificates
+from ovnloom.central import certificates
 from ovnloom.plugins.encryption import programs
 from ovnloom.plugins.encryption.model import TUNNEL_MODE, WIREGUARD_KEYS
 from ovnloom.sandbox.ready import until

@@ -23,7 +23,7 @@ from tests.functional.apiserver import crds, running
 from tests.functional.controller.conftest import Cluster, until
 from tests.functional.ovn_server import DATABASES, Ovn, programs
 from tests.functional.vpc.site import Site
-from tests.packaging.box import SCRIPTS
+from tests.packaging.box import CENTRAL, SCRIPTS
 
 CONFIG_MAPS = "/api/v1/namespaces/kube-system/configmaps"
 SUBNETS = "/apis/kubeovn.io/v1/subnets"
@@ -59,6 +59,7 @@ def shared_databases() -> Iterator[Server]:
     with programs() as ovn:
         home = ovn.home
         shutil.copytree(SCRIPTS, home / "scripts")
+        shutil.copytree(CENTRAL, home / "scripts/ovnloom/central")  # Python looks in the working directory
         new = ("openssl", "req", "-x509", "-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256", "-noenc")
         sh(*new, "-subj", "/CN=authority", "-keyout", f"{home}/ca.key", "-out", f"{home}/ca.crt")
         signed = ("-CA", f"{home}/ca.crt", "-CAkey", f"{home}/ca.key")

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from pathlib import Path
 
-from ovnloom.cli import certificates
+from ovnloom.central import certificates
 from ovnloom.sdk import pki
 from tests.openssl import openssl
 

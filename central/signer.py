@@ -16,8 +16,8 @@ from pathlib import Path
 import msgspec
 import structlog
 
-from ovnloom.cli import certificates
-from ovnloom.cli.certificates import REQUESTS, SigningRequest
+from ovnloom.central import certificates
+from ovnloom.central.certificates import REQUESTS, SigningRequest
 from ovnloom.core.base.errors import ConfigError
 from ovnloom.core.kube.cache import Cache
 from ovnloom.core.kube.client import MERGE_PATCH, ApiError, Client

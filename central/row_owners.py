@@ -17,8 +17,8 @@ from typing import Any
 
 import structlog
 
-from ovnloom.cli.bfd_restarts import DATABASE, SOURCE_PORTS
-from ovnloom.cli.local_database import follow
+from ovnloom.central.bfd_restarts import DATABASE, SOURCE_PORTS
+from ovnloom.central.local_database import follow
 from ovnloom.core.ovn.remote import transact
 from ovnloom.sdk.internal.ovn.monitor import Conditions, Tables
 from ovnloom.sdk.internal.ovn.query import rows, select

@@ -17,7 +17,7 @@ from typing import Any
 import msgspec
 import structlog
 
-from ovnloom.cli.local_database import RETRY, connected, follow, socket_path
+from ovnloom.central.local_database import RETRY, connected, follow, socket_path
 from ovnloom.core.kube.client import MERGE_PATCH, ApiError, Client
 from ovnloom.core.ovn.jsonrpc import BadMessage
 from ovnloom.core.ovn.remote import messages, send

@@ -9,7 +9,7 @@ from contextlib import suppress
 from pathlib import Path
 from typing import Any
 
-from ovnloom.cli.local_database import follow
+from ovnloom.central.local_database import follow
 from ovnloom.core.ovn.remote import transact
 from ovnloom.sdk.internal.ovn.monitor import Tables
 

@@ -15,10 +15,10 @@ from uuid import NAMESPACE_URL, uuid5
 
 import msgspec
 
-from ovnloom.cli.certificate_times import validity
 from ovnloom.core.kube.names import SIGNER
 from ovnloom.core.kube.resource import Kind, Object
 from ovnloom.sdk import pki
+from ovnloom.sdk.internal.certificate_times import validity
 
 DAYS = 90
 NODE_OF_TOKEN = "authentication.kubernetes.io/node-name"

@@ -1,0 +1,34 @@
+"""Lets a module that has moved be imported by its former name."""
+
+from __future__ import annotations
+
+import sys
+from collections.abc import Mapping
+from importlib import import_module
+from importlib.abc import Loader, MetaPathFinder
+from importlib.machinery import ModuleSpec
+from types import ModuleType
+
+from ovnloom.core.base.renamed import deprecated
+
+ALIASES: dict[str, str] = {}  # former name -> today's
+
+
+def add(package: str, successors: Mapping[str, str]) -> None:
+    """*successors* has, for each package of today, the names below *package* that its modules had. ``ovnloom.`` is left out."""
+    for home, former_names in successors.items():
+        for former in former_names.split():
+            ALIASES[f"ovnloom.{package}.{former}"] = f"ovnloom.{home}.{former.rpartition('.')[2]}"
+
+
+class _Finder(MetaPathFinder, Loader):
+    def find_spec(self, fullname: str, path: object = None, target: object = None) -> ModuleSpec | None:
+        return ModuleSpec(fullname, self) if fullname in ALIASES else None
+
+    def exec_module(self, module: ModuleType) -> None:
+        successor = ALIASES[module.__name__]
+        deprecated(module.__name__, successor)
+        sys.modules[module.__name__] = import_module(successor)  # the import returns this entry
+
+
+sys.meta_path.insert(0, _Finder())
