@@ -42,6 +42,7 @@ FIELDS = {
     "udp_src": (_BASIC, 15, 2),
     "udp_dst": (_BASIC, 16, 2),
     "icmpv4_type": (_BASIC, 19, 1),
+    "arp_op": (_BASIC, 21, 2),
     "ipv6_src": (_BASIC, 26, 16),
     "ipv6_dst": (_BASIC, 27, 16),
     "icmpv6_type": (_BASIC, 29, 1),

@@ -7,7 +7,7 @@ from itertools import count
 from pathlib import Path
 
 from ovnloom.agent.base.metrics import OVN_UNSUPPORTED
-from ovnloom.agent.flows import fragments, hairpin, nat_announcements
+from ovnloom.agent.flows import external_arp, fragments, hairpin, nat_announcements
 from ovnloom.agent.flows.stale_connections import StaleConnections
 from ovnloom.agent.switch.flow_keeper import FlowKeeper
 from ovnloom.agent.switch.ovs import Switch
@@ -16,7 +16,7 @@ from ovnloom.sdk import openflow
 from ovnloom.sdk.openflow import Flow
 from ovnloom.sdk.pipeline import Pipeline, PipelineWatch, Unsupported
 
-_COOKIES = (fragments.COOKIE, hairpin.COOKIE, nat_announcements.COOKIE)
+_COOKIES = (external_arp.COOKIE, fragments.COOKIE, hairpin.COOKIE, nat_announcements.COOKIE)
 _TURNED_OFF = (
     "help for UDP fragments and first hairpin replies, announcements of IPv6 NAT addresses and of gateway failovers, "
     "moving UDP flows to a new backend or NAT target, and the plugin flows"
@@ -67,4 +67,4 @@ class OvnFlows:
     def _flows(self, pipeline: Pipeline) -> list[Flow]:
         first, *others = fragments.flows(pipeline, userspace=self._switch.userspace)
         watched = first._replace(watched=True)  # ovn-controller deletes all flows when it starts
-        return [watched, *others, *hairpin.flows(pipeline), *nat_announcements.flows(pipeline)]
+        return [watched, *others, *external_arp.flows(pipeline), *hairpin.flows(pipeline), *nat_announcements.flows(pipeline)]

@@ -8,6 +8,7 @@ import socket
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager, suppress
 from pathlib import Path
+from typing import Any
 
 import structlog
 
@@ -98,16 +99,24 @@ async def wait_until_current(endpoint: str, seconds: float) -> None:
     It does not use the connection of ``Switch``: the server holds the answer back, and the ports of pods must not wait behind it.
     Raises ``SwitchAway`` after about *seconds*, or at once if the database is down.
     """
-    select = {"op": "select", "table": _TABLE, "where": [], "columns": ["next_cfg"]}
+    select = {"op": "select", "table": _TABLE, "where": [], "columns": ["next_cfg", "external_ids"]}
     for _ in range(math.ceil(seconds / remote.TIMEOUT)):  # a request is given up after that time
         with suppress(ConnectionError):
             [selected] = await remote.transact(endpoint, _DATABASE, [select], None)
-            applied = [["cur_cfg", ">=", row["next_cfg"]] for row in selected["rows"]]
-            applied.append(["other_config", "excludes", ["map", [["flow-restore-wait", "true"]]]])  # it passes no new flow until then
+            applied = _conditions_of_a_current_switch(selected["rows"])
             wait = {"op": "wait", "table": _TABLE, "where": applied, "columns": [], "until": "!=", "rows": []}
             await remote.transact(endpoint, _DATABASE, [wait], None)
             return
     raise SwitchAway("the switch does not apply its database: are ovs-vswitchd and ovsdb-server running?")
+
+
+def _conditions_of_a_current_switch(rows: list[dict[str, Any]]) -> list[list[Any]]:
+    conditions: list[list[Any]] = [["cur_cfg", ">=", row["next_cfg"]] for row in rows]
+    # A switch that starts with flow-restore-wait passes no new flow. On gateway nodes, ovn-controller 25.03.3 and 26.03.1 set it again
+    # afterwards, for the next start.
+    if not any(["ovn-managed-flow-restore-wait", "true"] in row["external_ids"][1] for row in rows):
+        conditions.append(["other_config", "excludes", ["map", [["flow-restore-wait", "true"]]]])
+    return conditions
 
 
 async def wait_for_revalidator(switch: Switch) -> None:

@@ -8,6 +8,7 @@ from enum import Enum
 from itertools import islice
 from typing import Any, Protocol
 
+from ovnloom.core.ovn import recompute
 from ovnloom.core.ovn.columns import BadValue, Schema
 from ovnloom.core.ovn.connection import Answer, Status
 from ovnloom.core.ovn.encode import encode
@@ -100,7 +101,7 @@ async def _commit_all(session: Transactor, units: Sequence[Unit]) -> list[UnitRe
 async def _commit(session: Transactor, jobs: list[_Operations], units: Sequence[Unit], results: dict[int, UnitResult]) -> None:
     """Sends *jobs* until each has its entry in *results*. After a refusal, those that are not at fault are sent again."""
     while jobs:
-        transaction = _transaction(jobs)
+        transaction = _transaction(jobs, session.schema)
         answer = await session.transact([operation for operation, _ in transaction])
         if answer.status is not Status.ERROR:
             _record_results(jobs, transaction, answer, units, results)
@@ -117,12 +118,19 @@ async def _commit(session: Transactor, jobs: list[_Operations], units: Sequence[
         jobs = [job for job in jobs if job is not at_fault]
 
 
-def _transaction(jobs: list[_Operations]) -> list[tuple[dict[str, Any], _Operations]]:
+def _transaction(jobs: list[_Operations], schema: Schema) -> list[tuple[dict[str, Any], _Operations]]:
     """Returns the operations of *jobs* in the order in which they are sent, each with its job."""
-    operations = [(operation, job) for job in jobs for operation in job.operations]
-    # inserts first: a change of a row that does not exist yet has no effect, and is no error
-    operations.sort(key=lambda pair: pair[0]["op"] != "insert")
-    return operations
+    inserts, changes = [], []
+    for job in jobs:
+        for operation in job.operations:
+            if operation["op"] == "insert":
+                inserts.append((operation, job))
+            else:
+                changes.append((operation, job))
+    creator = next((job for operation, job in inserts if operation["table"] in recompute.DATAPATHS), None)
+    if creator:
+        changes += [(operation, creator) for operation in recompute.operations(schema)]
+    return inserts + changes  # a change of a row that does not exist yet has no effect, and is no error
 
 
 async def _commit_halves(session: Transactor, jobs: list[_Operations], units: Sequence[Unit], results: dict[int, UnitResult]) -> None:

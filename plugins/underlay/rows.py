@@ -43,6 +43,7 @@ def localnet(subnet: Subnet, vlan: Vlan) -> Row:
     }
     if vlan.tag:
         columns["tag"] = vlan.tag
+        columns["tag_request"] = vlan.tag  # without it, northd clears the tag from OVN 26.03.2 on
     return Row("Logical_Switch_Port", columns, RowKey("Logical_Switch", name).column("ports"))
 
 

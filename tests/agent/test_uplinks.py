@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import json
+import re
 import signal
 import time
 from collections.abc import Callable, Iterable, Iterator
@@ -249,6 +250,17 @@ async def test_a_switch_that_holds_packets_gets_no_nic(a_node: Node, a_wire: Wir
         await until(made, lambda: made.reports == {"office": IN_OFFICE})
         await given_back(made)
     assert held
+
+
+async def test_a_gateway_node_gets_its_nic_although_ovn_leaves_flow_restore_wait_set(a_node: Node, a_wire: Wire) -> None:
+    a_node.vsctl("set", "Open_vSwitch", ".", "other_config:flow-restore-wait=true", "external_ids:ovn-managed-flow-restore-wait=true")
+    try:
+        async with running(a_node, lambda step: None) as made:
+            await taken(made)
+            await given_back(made)
+    finally:
+        a_node.vsctl("remove", "Open_vSwitch", ".", "other_config", "flow-restore-wait")
+        a_node.vsctl("remove", "Open_vSwitch", ".", "external_ids", "ovn-managed-flow-restore-wait")
 
 
 def waits_for_switch(a_node: Node) -> bool:
@@ -631,7 +643,8 @@ async def test_a_nic_that_nobody_has_configured(a_node: Node, a_wire: Wire) -> N
     sh("ip", "link", "add", "eth2", "type", "veth", "peer", "name", "far")
     sh("ip", "link", "set", "far", "up")
     before = sh("ip", "-br", "address", "show", "eth2")
-    async with running(a_node) as made:
+    state_at: dict[str, str] = {}
+    async with running(a_node, lambda step: state_at.update({step: sh("ip", "-br", "link", "show")})) as made:
         made.want([spare])
         await until(made, lambda: "spare" in made.reports)
         assert made.reports == {"spare": UplinkReport("eth2", 1500)}
@@ -641,4 +654,5 @@ async def test_a_nic_that_nobody_has_configured(a_node: Node, a_wire: Wire) -> N
                 await asyncio.sleep(0.05)
         await given_back(made)
     assert sh("ip", "-br", "address", "show", "eth2") == before
+    assert re.search(r"eth2@far +UP", state_at["move back"]), "while the switch lets go of the NIC, it may set it up again"
     sh("ip", "link", "delete", "eth2")

@@ -12,11 +12,11 @@ from dataclasses import dataclass, field
 from pathlib import Path
 
 from tests.e2e.stream import Stream
-from tests.packaging.box import PATH, PATIENCE, Box, wait_for
+from tests.packaging.box import PATH, PATIENCE, WITH_EARLIER_OVN, Box, wait_for
 
 RELEASED = Path(__file__).with_name("released")
 PROBE = (Path(__file__).parents[1] / "e2e/probe.py").read_text()
-CENTRAL = {"RUN_DIR": "/tmp/run", "DB_DIR": "/tmp/db", "POD_IP": "192.0.2.1"}
+MASTERS = ("192.0.2.1", "192.0.2.11", "192.0.2.12")  # all on the first node
 PORT, VIP = "10668", "10.96.0.1"
 # The chart's, with DISABLE_MODULES_MANAGEMENT.
 CAPABILITIES = "--bounding-set=-all,+net_admin,+net_broadcast,+net_raw,+dac_override,+kill,+chown"
@@ -33,7 +33,7 @@ nsenter --net=/run/netns/pod ethtool -K eth0 tx off
 ovs-vsctl add-port br-int pod -- set Interface pod external_ids:iface-id=pod$N
 """
 # A stateful policy, a Service and a rate limit: conntrack, a group and a meter.
-NETWORK = f"""ovn-nbctl --db=tcp:192.0.2.1:6641 ls-add net \
+NETWORK = f"""ovn-nbctl ls-add net \
 -- lsp-add net pod1 -- lsp-set-addresses pod1 '0a:00:00:00:00:01 10.16.0.1' \
 -- lsp-add net pod2 -- lsp-set-addresses pod2 '0a:00:00:00:00:02 10.16.0.2' \
 -- acl-add net to-lport 1000 ip drop -- acl-add net to-lport 1001 'ip4.src == 10.16.0.2 && (icmp4 || tcp.dst == 7000)' allow-related \
@@ -89,19 +89,21 @@ class SwitchNode:
     number: int
     datapath: str
     logs: Path
+    masters: tuple[str, ...] = MASTERS[:1]
     pods: list[SwitchPod] = field(default_factory=list)
 
-    def start(self, *, released: bool = False, **more: str) -> SwitchPod:
+    def start(self, *, released: bool = False, earlier: bool = False, **more: str) -> SwitchPod:
         """Another Pod, of a newer template than those before."""
         generation = len(self.pods) + 1
         uid = f"n{self.number}-{generation}"
-        env = {"NODE_NAME": f"n{self.number}", "NODE_IPS": "192.0.2.1", "POD_IPS": f"192.0.2.{self.number}", "PATH": PATH}
+        env = {"NODE_NAME": f"n{self.number}", "NODE_IPS": ",".join(self.masters), "POD_IPS": f"192.0.2.{self.number}", "PATH": PATH}
         env |= {"DATAPATH_TYPE": self.datapath, "IFACE": "tun0", "NON_PRIMARY_CNI": "true", "DISABLE_MODULES_MANAGEMENT": "true"}
         env |= {"POD_UID": uid, "POD_GENERATION": str(generation), "PROBE_PORT": PORT, **more}
         script = "/tmp/released/start-ovs.sh" if released else "/mnt/start-ovs.sh"
         rights = ("setpriv", CAPABILITIES) if self.datapath == "system" else ()
         with (log := self.logs / uid).open("ab") as out:
-            words = self.box.words(("bash", "-c", CONTAINER, "-", *rights, "bash", script))
+            image = WITH_EARLIER_OVN if earlier else ()
+            words = self.box.words((*image, "bash", "-c", CONTAINER, "-", *rights, "bash", script))
             process = subprocess.Popen(words, stdin=subprocess.DEVNULL, stdout=out, stderr=out, env=env)
         self.pods.append(SwitchPod(self.box, uid, process, log))
         return self.pods[-1]
@@ -133,11 +135,57 @@ class SwitchNode:
         return self.box.succeeds(*self.in_pod("ping", "-n", "-c", "1", "-W", "2", f"10.16.0.{3 - self.number}"))
 
 
+@dataclass
+class Masters:
+    """The members of ovn-central."""
+
+    box: Box
+    addresses: tuple[str, ...]
+    log: Path
+    running: dict[str, subprocess.Popen[bytes]] = field(default_factory=dict)
+
+    def start(self, address: str, *, earlier: bool) -> None:
+        folders = {"RUN_DIR": f"/tmp/run-{address}", "DB_DIR": f"/tmp/db-{address}"}
+        environment = {**folders, "POD_IP": address, "NODE_IPS": ",".join(self.addresses)}
+        self.running[address] = self.box.start("start-db.sh", self.log, environment, earlier=earlier)
+
+    def markers(self, address: str) -> list[Path]:
+        return [Path(self.box.path(f"/tmp/run-{address}/ovn{database}_db.caught-up")) for database in ("nb", "sb")]
+
+    def wait_ready(self, address: str) -> None:
+        wait_for(lambda: all(marker.exists() for marker in self.markers(address)))
+
+    def replace_all(self, *, earlier: bool) -> None:
+        """As their Deployment does."""
+        for address in self.addresses:
+            assert self.box.end(self.running[address]) == 0
+            for marker in self.markers(address):
+                marker.unlink()
+            self.start(address, earlier=earlier)
+            self.wait_ready(address)
+
+    def shell(self, command: str) -> str:
+        """Runs *command*, in which OVN's tools find the databases."""
+        northbound, southbound = (",".join(f"tcp:{address}:{port}" for address in self.addresses) for port in (6641, 6642))
+        return self.box.shell(command, OVN_NB_DB=northbound, OVN_SB_DB=southbound)
+
+
 @contextmanager
 def two_nodes(root: Path, datapath: str, logs: Path) -> Iterator[SwitchNode]:
     """Gives the second node. The first has the databases, and its Pod echoes."""
+    with small_cluster(root, datapath, logs) as (_, _, second):
+        yield second
+
+
+@contextmanager
+def small_cluster(
+    root: Path, datapath: str, logs: Path, members: int = 1, earlier: Path | None = None
+) -> Iterator[tuple[Masters, SwitchNode, SwitchNode]]:
+    """With *earlier*, all parts begin with the OVN of that root folder."""
     with ExitStack() as stack:
-        one, two = nodes = [SwitchNode(stack.enter_context(closing(Box(root))), number, datapath, logs) for number in (1, 2)]
+        boxes = [stack.enter_context(closing(Box(root, earlier))) for _ in range(2)]
+        masters = Masters(boxes[0], MASTERS[:members], logs / "central")
+        one, two = nodes = [SwitchNode(box, number, datapath, logs, masters.addresses) for number, box in enumerate(boxes, start=1)]
         for link in ("eth0", "tun0"):
             wire = ["ip", "link", "add", link, "netns", one.box.pid, "type", "veth", "peer", "name", link, "netns", two.box.pid]
             subprocess.run(wire, check=True)
@@ -146,17 +194,20 @@ def two_nodes(root: Path, datapath: str, logs: Path) -> Iterator[SwitchNode]:
                 node.box.shell(f"ip address add {block}.{node.number}/24 dev {link}; ip link set {link} up")
         stack.callback(print_logs, logs)
         shutil.copytree(RELEASED, two.box.path("/tmp/released"))
-        one.box.start("start-db.sh", logs / "central", CENTRAL)
-        wait_for(lambda: Path(one.box.path("/tmp/run/ovnsb_db.caught-up")).exists())
-        for pod in [node.start() for node in nodes]:
+        for address in masters.addresses:
+            one.box.shell(f"ip address replace {address}/24 dev eth0")
+            masters.start(address, earlier=bool(earlier))
+        for address in masters.addresses:
+            masters.wait_ready(address)
+        for pod in [node.start(earlier=bool(earlier)) for node in nodes]:
             pod.wait_started()
-        one.box.shell(NETWORK)
+        masters.shell(NETWORK)
         for node in nodes:
             node.box.shell(f"set -e; {WORKLOAD}", N=str(node.number))
         stack.callback(subprocess.Popen(one.box.words(one.in_pod("python3", "-c", PROBE, "serve", "7000")), env={"PATH": PATH}).kill)
         wait_for(two.reaches_other_pod)
         wait_for(lambda: connects(two))
-        yield two
+        yield masters, one, two
 
 
 def print_logs(logs: Path) -> None:

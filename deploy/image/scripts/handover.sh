@@ -27,7 +27,7 @@ ask_for_lock() {
   flock -n 9 && return
   log "taking over from the Pod that runs this node's switch"
   touch $R/handover
-  { echo >&6 && interruptible flock 9; } 6<>$T/request
+  { echo "$OVN_SERIES" >&6 && interruptible flock 9; } 6<>$T/request
 }
 take_turn() { # returns as the owner; false if the Pod has to end first
   flock -s 7
@@ -43,7 +43,12 @@ take_turn() { # returns as the owner; false if the Pod has to end first
   echo "${POD_GENERATION:-0}" >$T/generation
   flock -u 8 && flock -u 7
 }
-hear_request() { read -r <>$T/request && kill -USR1 $$; } # in the background
+hear_request() { # in the background. Pods up to 0.3.0 do not name their OVN
+  local series
+  read -r series <>$T/request || return
+  await_northd_of "${series:-25.03}"
+  kill -USR1 $$
+}
 another_pod_waits() { ! flock -n $T/waiting true; }
 
 running() { # running DAEMON: prints its process id, whichever Pod started it

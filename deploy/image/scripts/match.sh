@@ -1,5 +1,5 @@
 # shellcheck shell=bash
-# Sourced by start-ovs.sh: what this node's ovn-controller does while the cluster's northd is of another version.
+# Sourced by start-ovs.sh: what this node does while other parts of the cluster are of another version of OVN.
 #
 # With ovn-match-northd-version it stops at a version that is not its own and leaves the flows as they are (ovn-controller(8)): what a newer northd
 # writes may mean nothing to it, and it would take away flows that work. But a switch that has just started has no flows to keep, and a newer
@@ -32,4 +32,22 @@ match_when_equal() { # match_when_equal PID: returns when northd has this image'
     sleep $((delay < 30 ? (delay *= 2) : delay)) # the database cannot be reached
   done
   ! kill -0 "$1" 2>/dev/null || match_northd true # else the switch may be another Pod's by now
+}
+
+# Helm replaces all parts at once. These two wait for the part that has to come first.
+ORDER_TIMEOUT=300 # seconds
+ovn_series() { [[ $(ovn-controller --version) =~ ([0-9]+[.][0-9]+)[.] ]] && echo "${BASH_REMATCH[1]}"; }
+await_northd_of() { # await_northd_of SERIES: before a Pod with that OVN gets the switch
+  [[ $1 < $OVN_SERIES ]] || return 0
+  log "the next Pod has OVN $1: it gets the switch when ovn-northd is no newer, or in $ORDER_TIMEOUT s"
+  ovn-sbctl "${TLS[@]}" -t $ORDER_TIMEOUT --no-leader-only --db="$(southbound)" \
+    wait-until SB_Global . "options:northd_internal_version<\"$1.~\"" 2>/dev/null
+}
+has_flows() { [[ $(ovs-ofctl -t 10 -O OpenFlow13 dump-aggregate br-int "cookie=$1/-1" 2>/dev/null) =~ flow_count=[1-9] ]]; }
+agent_is_old() { has_flows 0x6F766E6C6F6F6D04 && ! has_flows 0x6F766E6C6F6F6D07; } # the cookies of its fragments.py and hairpin.py
+await_current_agent() { # up to 0.3.0, kube-ovn-cni adds its flows to the tables that OVN 25.03 has
+  local deadline=$((SECONDS + ORDER_TIMEOUT))
+  [ "$OVN_SERIES" != 25.03 ] && agent_is_old || return 0
+  log "kube-ovn-cni on this node does not know OVN $OVN_SERIES: waiting until it is replaced, for at most $ORDER_TIMEOUT s"
+  while [ -z "$stopping" ] && ((SECONDS < deadline)) && agent_is_old; do pause 2; done
 }

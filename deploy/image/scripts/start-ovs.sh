@@ -52,7 +52,7 @@ check_node() { # before anything is taken from another Pod
     log "conf.db in OPENVSWITCH_DIR is a link to $(readlink $C/conf.db), which this Pod cannot see: set OPENVSWITCH_DIR to the folder of that file"
     return 1
   fi
-  SWITCH_VERSION=$(ovs-vswitchd --version) && ovn-controller --version >/dev/null && ovsdb-server --version >/dev/null || {
+  SWITCH_VERSION=$(ovs-vswitchd --version) && OVN_SERIES=$(ovn_series) && ovsdb-server --version >/dev/null || {
     log "the programs of this image do not run on this node"
     return 1
   }
@@ -253,7 +253,7 @@ if [ -n "${PROBE_PORT:-}" ]; then
   keep probes &
   probes=$!
 fi
-! is_newest || drain_gateways
+! is_newest || { await_current_agent && drain_gateways; }
 while take_turn; do
   start_daemons || status=${status:-1} stopping=1
   [ -n "$stopping" ] || wait -n "${keeper[@]}"

@@ -82,7 +82,9 @@ prepare_switch() {
   rm -f $RESTORED
   give_nics_back || true
   match_northd false || true # it must give this switch flows; on a full disk nothing can be written, and the switch must start
-  vsctl set Open_vSwitch . other_config:flow-restore-wait=true || ! has_required_flows || return 1
+  # With this key, ovn-controller 26.03.1 takes flow-restore-wait for its own, and would release the switch too early.
+  vsctl remove Open_vSwitch . external_ids ovn-managed-flow-restore-wait \
+    -- set Open_vSwitch . other_config:flow-restore-wait=true || ! has_required_flows || return 1
   ! running ovs-vswitchd >/dev/null || ./flows.py save
   [ -z "$stopping" ] && end_daemon ovs-vswitchd || return 1
   [ -O $R/db.sock ] || chown "$EUID" $R/db.sock

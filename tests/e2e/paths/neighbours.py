@@ -13,10 +13,11 @@ class Neighbours:
     def __init__(self, cluster: Cluster) -> None:
         self._cluster = cluster
         self._renewed_at = time.monotonic()
+        self._has_the_fault = "25.03.0" in cluster.southbound("get", "SB_Global", ".", "options:northd_internal_version")
 
     def keep(self) -> None:
         """Renews the IPv6 bindings, so that the known failure does not hit an arbitrary path of a long test."""
-        if time.monotonic() - self._renewed_at < RENEW_AFTER:
+        if not self._has_the_fault or time.monotonic() - self._renewed_at < RENEW_AFTER:
             return
         self._renewed_at = time.monotonic()
         words = self._cluster.southbound("--columns=_uuid,ip", "list", "MAC_Binding").split()

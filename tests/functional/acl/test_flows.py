@@ -70,6 +70,7 @@ async def test_estimated_are_the_flows_there_are(ovn: Ovn, connect: Open) -> Non
     chassis.plug(*(f"p{n}.default" for n in range(6)))
     before = chassis.flows()
     plugin = next(one for one in world.plugins.plugins if isinstance(one, AclPlugin))
+    has_fewer_flows_for_exceptions = "25.03.0" not in ovn.run("ovn-controller", "--version")
     wrong = {}
     for document in POLICIES:
         world.apply(document)
@@ -80,7 +81,8 @@ async def test_estimated_are_the_flows_there_are(ovn: Ovn, connect: Open) -> Non
         where, _, estimated = plugin._summary(obj, View(world.caches, sets=world.engine.sets)).worst()
         assert where == "n1"
         seen = chassis.flows() - before
-        if abs(seen - estimated) > max(FEW, CLOSE * seen):
+        may_be_less = has_fewer_flows_for_exceptions and "except" in str(document)
+        if abs(seen - estimated) > max(FEW, CLOSE * seen) and not (may_be_less and seen < estimated):
             wrong[name] = (seen, estimated)
         world.delete(kind, name, namespace)
         await recorder.write(session)

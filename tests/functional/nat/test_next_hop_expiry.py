@@ -1,4 +1,4 @@
-"""Shows the limitation ipv6-next-hop-expiry. When this fails with another OVN, remove its row and ``tests/e2e/paths/neighbours.py``."""
+"""A router keeps the MAC bindings of next hops that are in use. With OVN 25.03.0, it shows the limitation ipv6-next-hop-expiry."""
 
 from __future__ import annotations
 
@@ -28,7 +28,7 @@ def binding(site: Site, next_hop: str) -> list[str]:
     return site.live.bed.node.run("ovn-sbctl", f"--db={site.live.ovn.ovn.remote('sb')}", *find).split()
 
 
-async def test_of_two_next_hops_in_use_only_that_of_ipv6_expires(site: Site) -> None:
+async def test_next_hops_in_use_do_not_expire(site: Site) -> None:
     next_hops = outside("external", 254)
     routes = [{"cidr": cidr, "nextHopIP": hop} for cidr, hop in zip(("0.0.0.0/0", "::/0"), next_hops, strict=True)]
     await site.live.apply(
@@ -46,4 +46,5 @@ async def test_of_two_next_hops_in_use_only_that_of_ipv6_expires(site: Site) -> 
         for flow in flows:
             await exchange(flow, 0.5)
         await asyncio.sleep(0.5)
-    assert [expires(site, *pair) for pair in zip(next_hops, first_bindings, strict=True)] == [False, True]
+    has_the_fault = "25.03.0" in site.live.ovn.ovn.run("ovn-controller", "--version")
+    assert [expires(site, *pair) for pair in zip(next_hops, first_bindings, strict=True)] == [False, has_the_fault]

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import re
 import time
 import uuid
 from typing import TYPE_CHECKING, cast
@@ -46,9 +47,9 @@ def until(ovn: Ovn, names: set[str]) -> None:
 
 
 def refused(ovn: Ovn) -> None:
-    """Returns when the southbound database has refused the chassis of ovn-controller."""
+    """Returns when the southbound database has refused the chassis of ovn-controller, or a newer one has seen that it would."""
     end = time.monotonic() + 60
-    while "constraint violation" not in (said := (ovn.home / "ovn-controller.out").read_text()):
+    while not re.search("constraint violation|cannot duplicate", said := (ovn.home / "ovn-controller.out").read_text()):
         assert time.monotonic() < end, said
         time.sleep(0.05)
 

@@ -63,4 +63,5 @@ async def test_recomputes_and_flows_of_each_change(ovn: Ovn, connect: Open) -> N
     assert await cost(cluster.delete(PODS, "c", "s1")) == (set(), -5, -7)
     assert await cost(cluster.apply(piece(endpoint("10.40.0.2"), endpoint("10.40.0.3")))) == (set(), 0, 2)
     assert await cost(cluster.apply(service("more", clusterIP="10.96.7.7"), piece(endpoint("10.40.0.4"), of="more"))) == (set(), 8, 14)
-    assert await cost(cluster.apply(network_policy("web", "s1"))) == ({"lflow"}, 4, 4)
+    recomputed = {"lflow"} if "25.03" in ovn.run("ovn-northd", "--version") else set()
+    assert await cost(cluster.apply(network_policy("web", "s1"))) == (recomputed, 4, 4)

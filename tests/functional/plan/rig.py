@@ -18,6 +18,7 @@ import yaml
 from typer.testing import CliRunner
 
 from ovnloom.cli.main import app
+from ovnloom.core.ovn import recompute
 from ovnloom.sandbox.ready import until
 from tests.chaos.process import Zygote
 from tests.functional.apiserver import NOBODY, ApiServer, binary
@@ -146,7 +147,7 @@ def parsed(dump: str) -> Rows:
     while dump := dump.lstrip():
         table, end = decoder.raw_decode(dump)
         dump, name = dump[end:], table["caption"].removesuffix(" table")
-        if name in ("NB_Global", "Connection", "SSL"):
+        if name in ("NB_Global", "Connection", "SSL", recompute.TABLE):
             continue
         for values in table["data"]:
             row = {column: plain(value) for column, value in zip(table["headings"], values, strict=True) if column not in DAEMONS}

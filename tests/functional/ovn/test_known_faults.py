@@ -1,0 +1,98 @@
+"""The faults of OVN 26.03.1 (docs/requirements.md) do no harm. With a release that lacks one, its test passes all the same."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Iterator
+from contextlib import contextmanager
+
+import pytest
+
+from ovnloom.central import port_groups
+from ovnloom.core.ovn.keys import RowKey
+from ovnloom.core.ovn.ops import Delete, Insert
+from ovnloom.core.ovn.schema import row_uuid
+from ovnloom.sdk.names import IP_ADDRESS, LOGICAL_SWITCH
+from ovnloom.sdk.testing import pod
+from tests.agent.conftest import a_node, bed
+from tests.agent.node import sh, wait
+from tests.functional.nat.test_ways import Site, are_unanswered, outside, seen, site
+from tests.functional.ovn.conftest import Open
+from tests.functional.ovn.words import done
+from tests.functional.ovn_server import Ovn
+
+__all__ = ["a_node", "bed", "site"]
+pytestmark = pytest.mark.ovn
+
+
+@contextmanager
+def in_one_run_of_northd(ovn: Ovn) -> Iterator[None]:
+    ovn.nbctl("--wait=sb", "sync")
+    ovn.freeze("northd")
+    try:
+        yield
+    finally:
+        ovn.thaw("northd")
+    ovn.nbctl("--timeout=20", "--wait=sb", "sync")
+
+
+@pytest.mark.node
+async def test_hosts_resolve_pods_on_a_vlan_whose_gateway_is_another_node(site: Site) -> None:
+    web, host, router = outside("external", 5), outside("external", 254), outside("external", 9)
+    sh("ip", "link", "set", "br-external", "up")  # the agent asks there whether a host has the address
+    await site.live.apply(pod("web", "d", "node1", annotations={LOGICAL_SWITCH: "external", IP_ADDRESS: ",".join(web)}))
+    await site.serve("web")
+    ovn = site.live.ovn.ovn
+    commands = (
+        "lr-add blue",
+        f"lrp-add blue blue-external 02:00:00:00:00:09 {router[0]}/24",
+        "lrp-set-gateway-chassis blue-external another-node",
+        "lsp-add external external-blue",
+        "set Logical_Switch_Port external-blue type=router addresses=router options:router-port=blue-external",
+    )
+    ovn.nbctl(*" -- ".join(commands).split())
+    await site.live.settled()
+
+    assert await site.ask("router", web) == seen("web", host)
+
+    assert await are_unanswered(await site.flow("router", router[0]))
+    learned = site.live.bed.node.run("ovn-sbctl", f"--db={ovn.remote('sb')}", "--bare", "--columns=ip", "list", "MAC_Binding")
+    assert host[0] not in learned.split(), "only the gateway node may write it"
+
+
+@pytest.mark.parametrize("table", ["Logical_Switch", "Logical_Router"])
+async def test_northd_survives_when_one_datapath_goes_and_another_comes(ovn: Ovn, connect: Open, table: str) -> None:
+    ovn.northd()
+    session = await connect(ovn.remote("nb"))
+    names = ("first", "second", "third")
+    uuids = [row_uuid(RowKey(table, name)) for name in names]
+    await done(session, Insert(table, uuids[0], {"name": names[0]}))
+
+    for old, new, name in zip(uuids, uuids[1:], names[1:], strict=False):
+        with in_one_run_of_northd(ovn):
+            await done(session, Delete(table, old))
+            await done(session, Insert(table, new, {"name": name}))
+        assert f"name={name}" in ovn.sbctl("--bare", "--columns=external_ids", "list", "Datapath_Binding")
+
+
+async def test_a_port_group_that_is_deleted_and_created_again_keeps_its_ports(ovn: Ovn) -> None:
+    ovn.northd()
+    ovn.nbctl("--wait=sb", "ls-add", "pods", "--", "lsp-add", "pods", "web", "--", "pg-add", "policy", "web")
+
+    def members() -> str:
+        return ovn.sbctl("--bare", "--columns=ports", "list", "Port_Group").strip()
+
+    def is_watched() -> bool:
+        monitors = [ovn.appctl(name, "memory/show") for name in ("nb", "sb")]
+        return all("monitors:4" in shown or "monitors:3" in shown for shown in monitors)
+
+    repairs = asyncio.create_task(port_groups.keep(ovn.socket("nb"), ovn.socket("sb"), ovn.home / "northd.ctl"))
+    try:
+        await asyncio.to_thread(wait, is_watched, "both monitors")
+        for _ in range(2):
+            with in_one_run_of_northd(ovn):
+                ovn.nbctl("pg-del", "policy")
+                ovn.nbctl("pg-add", "policy", "web")
+            await asyncio.to_thread(wait, lambda: members() == "web", "the southbound port group")
+    finally:
+        repairs.cancel()
