@@ -100,6 +100,7 @@ def refresh(plan: Plan, saved: Plan, facts: dict[str, str], board: Board, *, ins
 
 def describe(options: Options, bare: bool) -> str:
     more = (f", beside {options.beside}" if options.beside else "") + (", bare" if bare else "")
+    more += f", Kubernetes {options.kubernetes}" if options.kubernetes else ""
     machines = f" ({options.machines} machines, kernel {options.kernel})" if options.machines else ""
     nodes = options.nodes + options.machines
     return f"{nodes} nodes{machines}, {options.masters} masters, stack {options.stack}, proxy {options.proxy}{more}"

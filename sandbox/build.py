@@ -27,13 +27,24 @@ def build_all(plan: Plan, board: Board, *, install: bool, with_product: bool = T
     cache = plan.cache
     host.require(board, install=install)
     with cache.lock("build"):
-        steps = base_steps(cache, origin=origin)
+        steps = base_steps(cache, origin="packages" if plan.options.kubernetes else origin)
         run_steps(board, [*steps, *image_steps(cache, steps, with_product=with_product)], AT_ONCE)
+        if plan.options.kubernetes:
+            build_other_kubernetes(cache, board, plan.options.kubernetes, origin)
         made = product.current(cache)
         if not (cache.store / store.store_key(made)).exists():
             with board.live(), board.step("images unpacked for all nodes"):
                 store.seed(plan, made)
         store.select(cache, made)
+
+
+def build_other_kubernetes(cache: Cache, board: Board, version: str, origin: Origin) -> None:
+    """Makes `bin/VERSION`, which is `bin/current` with the programs of another Kubernetes."""
+    other = supply.choose(cache, golang.kubernetes(version), origin)
+    if not other.path.exists():
+        run_steps(board, [supply_step(cache, other)])
+    rest = [supply.choose(cache, module) for module in golang.modules() if module.name != "kubernetes"]
+    supply.assemble(cache, [other, *rest], version)
 
 
 def complete(cache: Cache) -> bool:
@@ -145,7 +156,7 @@ def supply_step(cache: Cache, one: Supply, needs: tuple[str, ...] = ()) -> Step:
     work = partial(supply.obtain, cache, one, log)
     if one.origin != "source":
         return Step(f"released programs of {name}", work, needs=needs, log=log)
-    return Step(f"Go programs of {name}", work, needs=needs, log=log, done=partial(compiled, log, COMPILED[name]))
+    return Step(f"Go programs of {name}", work, needs=needs, log=log, done=partial(compiled, log, COMPILED[name.partition("-")[0]]))
 
 
 def compiled(log: Path, expected: int) -> float:

@@ -85,6 +85,7 @@ def up(
     stack: Annotated[Stack, typer.Option(help="IP versions of nodes, pods and services.")] = "dual",
     proxy: Annotated[Proxy, typer.Option(help="Mode of kube-proxy.")] = "nftables",
     masters: Annotated[int, typer.Option(help="Number of nodes with OVN databases: 1, 3 or 5.")] = 1,
+    kubernetes: Annotated[str, typer.Option(help="Another release of Kubernetes, such as 1.30.3. Most have to be compiled.")] = "",
     name: Name = DEFAULT_NAME,
     beside: Annotated[str, typer.Option(help="A running cluster: this one is wired to it, and has other addresses.")] = "",
     bare: Annotated[bool, typer.Option("--bare", help="Kubernetes only, without a network.")] = False,
@@ -94,7 +95,8 @@ def up(
 ) -> None:
     """Creates a cluster with the current code, or updates it. An unhealthy one is deleted and created anew."""
     containers = nodes if nodes is not None else 0 if machines else 3
-    begun, plan = time.monotonic(), plan_of(name, Options(containers, stack, proxy, masters, beside, machines, kernel))
+    begun = time.monotonic()
+    plan = plan_of(name, Options(containers, stack, proxy, masters, beside, machines, kernel, kubernetes.removeprefix("v")))
     board = Board()
     if bed.up(plan, board, install_packages=not no_install, bare=bare, origin=origin_of(download, from_source)):
         hint = "it has no network yet (sandbox/README.md, Install by hand)" if bare else "try: ./loom kubectl get pods -A -o wide"

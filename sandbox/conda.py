@@ -48,6 +48,23 @@ PACKAGES = {
             ("kubectl",),
         ),
     ),
+    ("amd64", "kubernetes-1.30.3"): (
+        Package(
+            "linux-64/kubernetes-server-1.30.3-haa56f51_0.conda",
+            "f56586392571c56af013cdf364167ae8dc7d7ab93acc06bab90d5133f62a60f6",
+            ("kube-apiserver", "kube-controller-manager", "kube-scheduler"),
+        ),
+        Package(
+            "linux-64/kubernetes-node-1.30.3-haa56f51_0.conda",
+            "f68ae0e802d5db2bdbdb46b512a7b64fcf3eac339c10330ce77e48ec2581595e",
+            ("kubelet", "kube-proxy"),
+        ),
+        Package(
+            "linux-64/kubernetes-client-1.30.3-haa56f51_0.conda",
+            "88b0ac855600f255ae60a4c58a11ceee2258e520e3f9d2a90dead86ffe89f1a5",
+            ("kubectl",),
+        ),
+    ),
     ("amd64", "kubeadm"): (Package(*NODE, ("kubeadm",)),),
     ("amd64", "helm"): (
         Package(
@@ -68,6 +85,9 @@ PACKAGES = {
         ),
     ),
 }
+
+
+SYFT = Package("linux-64/syft-1.44.0-hfc2019e_0.conda", "52dd0df33a38f6c4d226431bba6da36e6af9a7ed85d1f30c6909bb307bca5f90", ("syft",))
 
 
 def fetch_programs(package: Package, folder: Path) -> None:

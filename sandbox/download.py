@@ -44,12 +44,12 @@ class Release:
     member: str = ""
 
 
-def releases(module: str) -> list[Release]:
-    """Where the programs of *module* are, below its site; empty if nobody publishes them."""
+def releases(module: str, release: str = "") -> list[Release]:
+    """Where the programs of *module* are, below its site; empty if nobody publishes them. *release*: see ``Module``."""
     machine = oci.architecture()
-    match module:
+    match "kubernetes" if release else module:
         case "kubernetes":
-            folder = f"{pinned_version(module, 'k8s.io/kubernetes')}/bin/linux/{machine}"
+            folder = f"{release or pinned_version(module, 'k8s.io/kubernetes')}/bin/linux/{machine}"
             return [Release(name, f"{folder}/{name}", f"{folder}/{name}.sha256") for name in KUBERNETES_PROGRAMS]
         case "etcd":
             version = pinned_version(module, "go.etcd.io/etcd/server/v3")

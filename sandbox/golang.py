@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 import os
 import re
 import shutil
@@ -49,6 +50,7 @@ class Module:
     flags: str = STRIP
     tags: str = ""  # of build constraints
     pinned_by: str = ""  # the folder of `sandbox/modules/` with its go.mod, if that has another name
+    release: str = ""  # of Kubernetes, such as "v1.36.8", if no folder pins it
 
     @property
     def folder(self) -> Path:
@@ -56,7 +58,7 @@ class Module:
 
     def key(self) -> str:
         recipe = repr((self.packages, self.tests, self.files, self.flags, *([self.tags] if self.tags else [])))
-        return key_of(recipe, key_of_files([self.folder]))
+        return key_of(recipe, self.release or key_of_files([self.folder]))
 
     def path(self, cache: Cache) -> Path:
         return cache.bin / "modules" / f"{self.name}-{self.key()}"
@@ -70,14 +72,20 @@ KUBERNETES = "k8s.io/kubernetes"
 KUBERNETES_PROGRAMS = ("kube-apiserver", "kube-controller-manager", "kube-scheduler", "kubelet", "kube-proxy", "kubectl")
 
 
+def kubernetes(version: str = "") -> Module:
+    """The pinned one, or that of *version*, such as "1.36.8"."""
+    packages = {name: f"{KUBERNETES}/cmd/{name}" for name in KUBERNETES_PROGRAMS}
+    if not version:
+        return Module("kubernetes", packages, flags=kubernetes_flags(kubernetes_version()))
+    return Module(f"kubernetes-{version}", packages, flags=kubernetes_flags(f"v{version}"), release=f"v{version}")
+
+
 def modules() -> list[Module]:
     """What a cluster needs. Other modules are built by the command that needs them."""
     certificates = f"{KUBERNETES}/test/images/agnhost/porter/localhost"
     return [
         Module("etcd", {"etcd": "go.etcd.io/etcd/server/v3"}),
-        Module(
-            "kubernetes", {name: f"{KUBERNETES}/cmd/{name}" for name in KUBERNETES_PROGRAMS}, flags=kubernetes_flags(kubernetes_version())
-        ),
+        kubernetes(),
         Module(
             "agnhost",
             {"agnhost": "./agnhost"},
@@ -182,16 +190,33 @@ def compile_module(cache: Cache, module: Module, folder: Path, log: Path) -> Non
     """Builds what *module* names into *folder*. Raises ``CommandFailed`` with the compiler's words."""
     tools = Toolchain(cache, log)
     tools.prepare()
-    common = ["-mod=readonly", "-trimpath", "-buildvcs=false", "-ldflags", module.flags, *(["-tags", module.tags] if module.tags else [])]
+    source = _write_go_mod(tools, module.release) if module.release else module.folder
+    common = [f"-mod={'mod' if module.release else 'readonly'}", "-trimpath", "-buildvcs=false", "-ldflags", module.flags]
+    common += ["-tags", module.tags] if module.tags else []
     if len(module.packages) == 1:
         ((program, package),) = module.packages.items()
-        tools.go(module.folder, "build", "-v", *common, "-o", str(folder / program), package)
+        tools.go(source, "build", "-v", *common, "-o", str(folder / program), package)
     else:
-        tools.go(module.folder, "build", "-v", *common, "-o", f"{folder}/", *module.packages.values())
+        tools.go(source, "build", "-v", *common, "-o", f"{folder}/", *module.packages.values())
     for program, package in module.tests.items():
-        tools.go(module.folder, "test", "-c", "-vet=off", *common, "-o", str(folder / program), package)
-    for name, source in module.files.items():
-        _copy_from_module(tools, module, source, folder / name)
+        tools.go(source, "test", "-c", "-vet=off", *common, "-o", str(folder / program), package)
+    for name, path in module.files.items():
+        _copy_from_module(tools, module, path, folder / name)
+
+
+def _write_go_mod(tools: Toolchain, release: str) -> Path:
+    """Returns a module that builds Kubernetes *release*. Go checks what it downloads against its checksum database."""
+    folder = tools.cache.bin / "sources" / release
+    folder.mkdir(parents=True, exist_ok=True)
+    go_mod = folder / "go.mod"
+    go_mod.write_text("module ovnloom.example/kubernetes\n")
+    listed = json.loads(tools.go(folder, "list", "-mod=mod", "-m", "-json", f"{KUBERNETES}@{release}", logged=False))
+    staged = re.findall(r"(k8s\.io/\S+) => \./staging", Path(listed["GoMod"]).read_text())
+    library_version = "v0" + release.removeprefix("v1")  # of the libraries that are published from its folder staging
+    lines = [f"go {listed['GoVersion']}", f"require {KUBERNETES} {release}"]
+    lines += [f"replace {name} => {name} {library_version}" for name in staged]
+    go_mod.write_text(go_mod.read_text() + "\n".join(lines) + "\n")
+    return folder
 
 
 def _copy_from_module(tools: Toolchain, module: Module, source: str, target: Path) -> None:

@@ -22,7 +22,7 @@ from ovnloom.sandbox.guest_disk import GuestDisk, build_disk
 from ovnloom.sandbox.paths import CHECKOUT, HERE, Cache, key_of
 from ovnloom.sandbox.plan import Kernel, Plan
 from ovnloom.sandbox.progress import Board, run_steps
-from ovnloom.sandbox.roots import product_root
+from ovnloom.sandbox.roots import earlier_product_root, product_root
 
 # tests/kernel runs nowhere else. The others run on the host too, with the userspace datapath.
 TESTS = ("tests/kernel", "tests/agent/test_own_address.py")
@@ -34,7 +34,7 @@ MORE_TESTS = (
     "tests/functional/flows/test_sampling.py",
 )
 TEST_TOOLS = ("hypothesis", "pytest", "pytest-asyncio", "pytest-xdist", "rich")  # of the extra `dev`
-PASSED_ON = ("OVNLOOM_TESTS", "CI_NO_SKIP")
+PASSED_ON = ("OVNLOOM_TESTS", "OVNLOOM_OVN", "CI_NO_SKIP")
 NICS = {"52:54:00:00:00:05": "hubport,hubid=0", "52:54:00:00:00:06": "hubport,hubid=0"}
 # The cache is at the same path as on the host, under a layer in memory.
 MOUNT = f"""
@@ -130,6 +130,8 @@ def run_tests(
     """
     cache = plan.cache
     prepare(cache, board, kernel, install=install)
+    if arguments or os.environ.get("OVNLOOM_TESTS") == "full":  # the default tier has no test that needs it
+        run_steps(board, build.root_steps(cache, [earlier_product_root()]))
     checkout, venv = cache.top / "guests" / f"checkout-{plan.name}", venv_of(cache)
     told = {name: os.environ[name] for name in PASSED_ON if name in os.environ} | {
         "OVNLOOM_TEST_DATAPATH": "system",

@@ -15,6 +15,7 @@ from ovnloom.sandbox.plan import Options, Plan, make_plan
 from ovnloom.sandbox.progress import Board
 
 FULL = {"OVNLOOM_TESTS": "full"}
+DEFAULT_TESTS = {"OVNLOOM_TESTS": ""}
 SPECS_AT_ONCE = 4
 OF_KUBE_OVN = ("OVNLOOM_KUBE_OVN_CHART", "OVNLOOM_KUBE_OVN_IMAGES", "OVNLOOM_MULTUS")  # see tests/upgrade/kube_ovn.py
 How = Literal["default tier", "one process", "side by side", "cluster phases", "guest", "specs"]
@@ -24,7 +25,7 @@ How = Literal["default tier", "one process", "side by side", "cluster phases", "
 class Part:
     """Runs the tests in *paths* and not in *without*, of which *keyword* (pytest's ``-k``) may choose some, on a new *cluster* if any.
 
-    *variables* are set for them. *needs* names variables that the caller has to set.
+    *variables* are set for them. *needs* names variables that the caller has to set. *ovn* names other packages of OVN than the image's.
     """
 
     name: str
@@ -36,6 +37,7 @@ class Part:
     choice: specs.Choice | None = None
     variables: Mapping[str, str] = field(default_factory=dict)
     needs: tuple[str, ...] = ()
+    ovn: str = ""
 
     @property
     def arguments(self) -> list[str]:
@@ -62,14 +64,20 @@ PATHS = folders("e2e/paths")
 ALERTS, WIRE, OUTAGES = (files("e2e", name) for name in ("alerts", "on_the_wire", "outages"))
 FROM_RELEASE, CILIUM = files("upgrade", "from_release"), files("addons", "cilium")
 UPLINKS = files("kernel", "uplinks", "uplink_services")
+OVN_UPGRADE = files("kernel", "another_ovn")
 PARTS = (
     Part("default", how="default tier"),
     Part("unit", folders("plugins", "core", "cli", "conventions", "compat", "takeover", "monitoring", "cni"), how="side by side"),
     Part("servers", folders("functional", "agent"), how="side by side"),
     Part("packaging", folders("packaging", "chaos"), how="side by side"),
     Part("sandbox", folders("sandbox")),
-    Part("kernel", (*kernel_tests.TESTS, *kernel_tests.MORE_TESTS), without=UPLINKS, how="guest"),
+    Part("kernel", (*kernel_tests.TESTS, *kernel_tests.MORE_TESTS), without=(*UPLINKS, *OVN_UPGRADE), how="guest"),
     Part("kernel-uplinks", UPLINKS, how="guest"),
+    Part("kernel-ovn-upgrade", OVN_UPGRADE, how="guest", ovn="26.03"),
+    Part("kernel-26.03", kernel_tests.TESTS, how="guest", variables=DEFAULT_TESTS, ovn="26.03"),
+    Part("pairs-26.03", PATHS, cluster=CONTAINERS, variables=DEFAULT_TESTS, ovn="26.03"),
+    Part("kubernetes-1.30", folders("e2e"), how="cluster phases", cluster=Options(kubernetes="1.30.3"), variables=DEFAULT_TESTS),
+    Part("kubernetes-1.36", folders("e2e"), how="cluster phases", cluster=Options(kubernetes="1.36.8"), variables=DEFAULT_TESTS),
     Part("cluster", folders("e2e"), without=(*PATHS, *ALERTS, *WIRE, *OUTAGES), how="cluster phases", cluster=CONTAINERS),
     *split(Part("pairs", PATHS, cluster=CONTAINERS), triples_0="triples-0", triples_1="triples-1", triples_2="triples-2"),
     Part("alerts", ALERTS, cluster=CONTAINERS),
@@ -104,6 +112,9 @@ def run_part(run: Run, part: Part, *, install: bool) -> None:
         raise NotReady(f"the part {part.name} needs {', '.join(unset)} in the environment (docs/testing.md)")
     plan = make_plan(run.plan.cache, run.plan.name, part.cluster or Options())
     teardown.down(plan)
+    environment = dict(os.environ)
+    if part.ovn:
+        os.environ.update(OVNLOOM_OVN=part.ovn, OVNLOOM_IMAGE="")
     try:
         if part.how == "default tier":
             run.variables = {"OVNLOOM_TESTS": "", "CI_NO_SKIP": "1"}
@@ -115,6 +126,8 @@ def run_part(run: Run, part: Part, *, install: bool) -> None:
             run.phase("cluster: start", partial(_start, plan, run.board, install=install))
         _run_tests(run, plan, part, install=install)
     finally:
+        os.environ.clear()
+        os.environ.update(environment)
         teardown.down(plan)
 
 

@@ -17,6 +17,7 @@ Kernel = Literal["debian13", "debian12"]
 
 # No dash, so that no cluster's names are the beginning of another's.
 NAME = re.compile(r"[a-z][a-z0-9]{0,14}")
+OLDEST_KUBERNETES = 30  # the minor version, as in the chart
 MAX_NODES = 60
 GATEWAY, OUTSIDE, ROUTER, CONTROL = 254, 253, 252, 251
 # The hosts of the data centre, and the VLAN that each is in; 0: frames without a tag. The ROUTER between VLANs and nodes is the GATEWAY of
@@ -50,6 +51,7 @@ class Options:
     beside: str = ""
     machines: int = 0
     kernel: Kernel = "debian13"
+    kubernetes: str = ""  # a release such as "1.30.3"; empty: the pinned one
 
     def check(self) -> None:
         """Raises ``BadPlan``."""
@@ -62,6 +64,9 @@ class Options:
             raise BadPlan(f"--masters {self.masters}: 1, 3 or 5 of the cluster's {total} nodes hold OVN's databases")
         if self.kernel != "debian13" and not self.machines:
             raise BadPlan(f"--kernel {self.kernel}: containers have the host's kernel; add --machines")
+        release = re.fullmatch(r"1\.(\d+)\.\d+", self.kubernetes)
+        if self.kubernetes and (not release or int(release[1]) < OLDEST_KUBERNETES):
+            raise BadPlan(f"--kubernetes {self.kubernetes}: name a release from 1.{OLDEST_KUBERNETES}.0 on, such as 1.30.3")
 
 
 @dataclass(frozen=True, slots=True)
@@ -93,7 +98,7 @@ class Plan:
 
     @property
     def bin(self) -> Path:
-        return self.cache.bin / "current"
+        return self.cache.bin / (self.options.kubernetes or "current")
 
     @property
     def cgroup(self) -> str:

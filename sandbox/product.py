@@ -50,8 +50,21 @@ def exists() -> bool:
     return DOCKERFILE.exists()
 
 
+def released_image() -> Path | None:
+    """Returns the archive of `./loom release` that `$OVNLOOM_IMAGE` names, to run instead of a build. Raises ``NotReady``."""
+    named = os.environ.get("OVNLOOM_IMAGE")
+    if not named:
+        return None
+    if not Path(named).is_file():
+        raise host.NotReady(f"OVNLOOM_IMAGE is {named}, which is no file; set it to an .oci.tar of ./loom release")
+    return Path(named).resolve()
+
+
 def context_key() -> str:
     """Changes with everything that goes into the image."""
+    if archive := released_image():
+        status = archive.stat()
+        return key_of(str(archive), str(status.st_size), str(status.st_mtime_ns))
     return key_of(base_name(product_root()), key_of_files(CHECKOUT / name for name in sorted({*SOURCES, *DEPENDENCIES})))
 
 
@@ -126,7 +139,11 @@ def build_product(cache: Cache, log: Path) -> Product:
         return made
     (cache.images / "product").mkdir(parents=True, exist_ok=True)
     key, below_key, layout = context_key(), dependencies_key(), layout_of(cache)
-    if made and made.dependencies_key == below_key and (layout.folder / "index.json").exists():
+    if archive := released_image():
+        below_key = key
+        layout.folder.mkdir(exist_ok=True)
+        run(["tar", "-xf", archive, "-C", layout.folder], log=log)
+    elif made and made.dependencies_key == below_key and (layout.folder / "index.json").exists():
         layout.replace_last_layer(source_layer(cache, log))
     else:
         build_with_buildah(cache, log)

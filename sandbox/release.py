@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import gzip
+import json
 import re
 import shutil
 import sys
@@ -10,10 +11,12 @@ import tempfile
 import tomllib
 from collections.abc import Sequence
 from dataclasses import replace
+from datetime import UTC, datetime
+from functools import partial
 from pathlib import Path
 
 from ovnloom.cni.build import TARGETS
-from ovnloom.sandbox import host, oci, product
+from ovnloom.sandbox import conda, host, oci, product, supply
 from ovnloom.sandbox.build import fresh_log
 from ovnloom.sandbox.command import run
 from ovnloom.sandbox.paths import CHECKOUT, Cache
@@ -83,7 +86,7 @@ def write_chart(source: Path, target: Path, registry: str) -> Path:
 
 
 def write_image(cache: Cache, source: Path, target: Path, registry: str, architecture: str, log: Path) -> None:
-    """An OCI archive with compressed layers. Cached layers would have the dependencies of an earlier day."""
+    """An OCI archive with compressed layers. Cached layers would have the Debian packages of an earlier day."""
     root = replace(product_root(), name=f"release-{architecture}", architecture=architecture)
     shutil.rmtree(root.path(cache), ignore_errors=True)
     for layer in (cache.images / "layers").glob(f"{root.name}-*"):
@@ -98,4 +101,22 @@ def write_image(cache: Cache, source: Path, target: Path, registry: str, archite
     buildah("push", name, f"oci:{layout.folder}:{version}")
     buildah("rmi", name)
     manifest, config, layers = layout.parts()
-    oci.write_archive(target / f"ovnloom-{version}-{architecture}.oci.tar", name, manifest, [config, *layers], architecture)
+    archive = target / f"ovnloom-{version}-{architecture}.oci.tar"
+    oci.write_archive(archive, name, manifest, [config, *layers], architecture)
+    write_sbom(cache, archive, name, f"sha256:{manifest.digest}", log)
+
+
+def write_sbom(cache: Cache, archive: Path, name: str, digest: str, log: Path) -> Path:
+    """Lists the Debian and Python packages of an image in SPDX, beside its *archive*. Equal images give equal files."""
+    folder = cache.bin / "modules" / f"syft-{conda.SYFT.sha256[:12]}"
+    supply.make_folder(folder, partial(conda.fetch_programs, conda.SYFT))
+    sbom = archive.with_name(archive.name.replace(".oci.tar", ".spdx.json"))
+    settings = {"SYFT_CHECK_FOR_APP_UPDATE": "false", "SYFT_FILE_METADATA_SELECTION": "none"}
+    settings["SYFT_RELATIONSHIPS_PACKAGE_FILE_OWNERSHIP"] = "false"
+    source = (f"oci-archive:{archive}", f"--source-name={name}", f"--source-version={digest}")
+    run([folder / "syft", "scan", *source, f"--output=spdx-json={sbom}"], env=settings, log=log)
+    document = json.loads(sbom.read_text())
+    document["documentNamespace"] = f"urn:ovnloom:{digest}"
+    document["creationInfo"]["created"] = f"{datetime.fromtimestamp(EPOCH, UTC):%Y-%m-%dT%H:%M:%SZ}"
+    sbom.write_text(json.dumps(document, indent=1) + "\n")
+    return sbom

@@ -2,8 +2,11 @@
 
 from __future__ import annotations
 
+import os
 import shutil
-from dataclasses import dataclass
+import tempfile
+from collections.abc import Sequence
+from dataclasses import dataclass, replace
 from pathlib import Path
 
 from ovnloom.sandbox import host
@@ -12,7 +15,9 @@ from ovnloom.sandbox.paths import CHECKOUT, Cache, key_of, point
 
 RELEASE = "trixie"
 EPOCH = 1_000_000_000  # the time of all files in images
-PRODUCT_PACKAGES = CHECKOUT / "deploy" / "image" / "packages.txt"
+IMAGE = CHECKOUT / "deploy" / "image"
+PRODUCT_PACKAGES = IMAGE / "packages.txt"
+DEFAULT_OVN = "25.03"  # as in the Dockerfile
 # Images have no file times, by which Debian's bytecode is found stale: each process would compile the standard library anew.
 BYTECODE = "! command -v python3 || python3 -E -m compileall -qf --invalidation-mode unchecked-hash /usr/lib/python3*"
 
@@ -26,9 +31,11 @@ class Root:
     release: str = RELEASE
     installed: bool = True
     architecture: str = ""  # of a root that is published. It keeps nothing of this machine
+    pinned: Path | None = None  # a list of further packages, for deploy/image/fetch-ovn.sh
 
     def key(self) -> str:
-        return key_of(self.release, BYTECODE if self.installed else "", *sorted(self.packages))
+        pins = [self.pinned.read_text()] if self.pinned else []
+        return key_of(self.release, BYTECODE if self.installed else "", *sorted(self.packages), *pins)
 
     def path(self, cache: Cache) -> Path:
         return cache.roots / f"{self.name}-{self.key()}"
@@ -75,8 +82,23 @@ def routers_root() -> Root:
 
 
 def product_root() -> Root:
-    """The base of the product's image: the list its Dockerfile reads too."""
-    return Root("product", package_list(PRODUCT_PACKAGES.read_text()))
+    """The base of the product's image: the lists that its Dockerfile reads too."""
+    return Root("product", package_list(PRODUCT_PACKAGES.read_text()), pinned=ovn_packages())
+
+
+def earlier_product_root() -> Root:
+    """The base of the images up to 0.3.0, for tests of upgrades."""
+    return replace(product_root(), name="product-25.03", pinned=IMAGE / "ovn" / "25.03.txt")
+
+
+def ovn_packages() -> Path:
+    """Returns the list that `$OVNLOOM_OVN` names: one of deploy/image/ovn, or a file. Raises ``NotReady``."""
+    chosen = os.environ.get("OVNLOOM_OVN") or DEFAULT_OVN
+    for path in (IMAGE / "ovn" / f"{chosen}.txt", Path(chosen)):
+        if path.is_file():
+            return path.resolve()
+    known = ", ".join(sorted(path.stem for path in (IMAGE / "ovn").glob("*.txt")))
+    raise host.NotReady(f"OVNLOOM_OVN is {chosen!r}; set it to one of {known}, or to the path of such a list of packages")
 
 
 def go_root() -> Root:
@@ -95,12 +117,31 @@ def make_root(cache: Cache, root: Root, log: Path) -> None:
         if not root.ready(cache):
             fresh = path.with_name(path.name + ".part")
             shutil.rmtree(fresh, ignore_errors=True)
-            run(enclosed(mmdebstrap(root, fresh)), log=log)
+            with tempfile.TemporaryDirectory(dir="/tmp") as downloads:  # mmdebstrap empties the root's /tmp
+                options = fetch_pinned(root, Path(downloads), log)
+                run(enclosed(mmdebstrap(root, fresh, options)), log=log)
             fresh.replace(path)
         point(cache.roots / root.name, path)
 
 
-def mmdebstrap(root: Root, target: Path) -> list[str]:
+def fetch_pinned(root: Root, folder: Path, log: Path) -> list[str]:
+    """Downloads the pinned packages of *root* into *folder*. Returns the options with which mmdebstrap installs them."""
+    if not root.pinned:
+        return []
+    lines = host.debian_lines(host.apt_sources(), host.release_of_host(), root.release)
+    mirrors = [source.uri for source in host.parse_list("\n".join(lines)) if root.release in source.suites]
+    architecture = root.architecture or run(["dpkg", "--print-architecture"]).strip()
+    run([IMAGE / "fetch-ovn.sh", root.pinned, architecture, folder, *mirrors], log=log)
+    shutil.copyfile(root.pinned, folder / "ovn.txt")
+    folder.chmod(0o755)
+    return [
+        *(f"--include={package}" for package in sorted(folder.glob("*.deb"))),
+        f'--setup-hook=mkdir -p "$1"/tmp && cp -r {folder} "$1"/tmp',
+        f'--customize-hook=install -D -m 644 {folder}/ovn.txt "$1"/usr/share/ovnloom/ovn.txt',
+    ]
+
+
+def mmdebstrap(root: Root, target: Path, more_options: Sequence[str] = ()) -> list[str]:
     """The command line: the host's own mirrors, proxies and keys; what the host's apt is told does not stay in the root."""
     lines = host.debian_lines(host.apt_sources(), host.release_of_host(), root.release)
     options = [f"--aptopt={line}" for line in host.apt_transport_options()]
@@ -119,6 +160,7 @@ def mmdebstrap(root: Root, target: Path) -> list[str]:
         "--dpkgopt=path-exclude=/usr/share/locale/*",
         *([f"--customize-hook=chroot \"$1\" sh -c '{BYTECODE}'"] if root.installed else []),
         *options,
+        *more_options,
         *forget,
         root.release,
         str(target),

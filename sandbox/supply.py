@@ -37,7 +37,7 @@ def supplies(cache: Cache, module: Module) -> list[Supply]:
     """The ways that exist on this architecture, the most expensive first."""
     built = module.path(cache)
     ways = [Supply(module, "source", built, partial(golang.compile_module, cache, module))]
-    if download.releases(module.name):
+    if download.releases(module.name, module.release):
         ways.append(Supply(module, "download", built.with_name(f"{built.name}-download"), partial(from_site, module)))
     if packages := conda.PACKAGES.get((oci.architecture(), module.name)):
         ways.append(Supply(module, "packages", built.with_name(f"{module.name}-{key_of(repr(packages))}"), partial(from_conda, packages)))
@@ -75,8 +75,9 @@ def make_folder(path: Path, fill: Callable[[Path], None]) -> None:
 
 
 def from_site(module: Module, folder: Path, log: Path) -> None:
-    for release in download.releases(module.name):
-        download.fetch_program(download.site(module.name), release, folder / release.program)
+    site = download.site("kubernetes" if module.release else module.name)
+    for release in download.releases(module.name, module.release):
+        download.fetch_program(site, release, folder / release.program)
 
 
 def from_conda(packages: Sequence[conda.Package], folder: Path, log: Path) -> None:
@@ -96,8 +97,8 @@ def etcd_from_debian(folder: Path, log: Path) -> None:
         raise NotPublished("Debian's etcd does not run on this host; run ./loom build with --download or --from-source")
 
 
-def assemble(cache: Cache, chosen: Sequence[Supply]) -> Path:
-    """One folder with the programs of all of *chosen* (hard links), and `bin/current` pointing at it."""
+def assemble(cache: Cache, chosen: Sequence[Supply], name: str = "current") -> Path:
+    """One folder with the programs of all of *chosen* (hard links), and `bin/NAME` pointing at it."""
     path = cache.bin / key_of(*(supply.path.name for supply in chosen))
 
     def link(folder: Path) -> None:
@@ -107,5 +108,5 @@ def assemble(cache: Cache, chosen: Sequence[Supply]) -> Path:
 
     with cache.lock("bin"):
         make_folder(path, link)
-        point(cache.bin / "current", path)
+        point(cache.bin / name, path)
     return path

@@ -36,8 +36,26 @@ jobs:
           names=$(./loom parts --names)
           echo "names=$names" >>"$GITHUB_OUTPUT"
 
+  build:  # once: the tests start the image that is published
+    if: github.ref_type == 'tag' || github.event_name == 'workflow_dispatch'
+    runs-on: ubuntu-24.04
+    container: {image: "debian:12", options: --privileged --init, volumes: ["/mnt/cache:/cache"]}
+    defaults: {run: {shell: bash}}
+    env:
+      OVNLOOM_CACHE: /cache
+    steps:
+      - run: |
+          apt-get update && apt-get install -y git ca-certificates qemu-user-static binfmt-support arch-test
+          update-binfmts --enable qemu-aarch64
+          git config --system safe.directory "$GITHUB_WORKSPACE"
+      - uses: actions/checkout@v5
+        with: {persist-credentials: false}
+      - run: ./loom release --registry "ghcr.io/${GITHUB_REPOSITORY_OWNER,,}"
+      - uses: actions/upload-artifact@v4
+        with: {name: dist, path: dist, compression-level: 0}
+
   full:
-    needs: parts
+    needs: [parts, build]
     strategy:
       fail-fast: false
       matrix: {part: "${{ fromJSON(needs.parts.outputs.names) }}"}
@@ -63,7 +81,9 @@ jobs:
             echo "OVNLOOM_KUBE_OVN_IMAGES=$(find /cache/kube-ovn/images -type f | paste -sd:)"
             echo OVNLOOM_MULTUS=/cache/kube-ovn/multus
           } >>"$GITHUB_ENV"
-      - run: ./loom test full "$PART"
+      - uses: actions/download-artifact@v4
+        with: {name: dist, path: /cache/dist}
+      - run: OVNLOOM_IMAGE=$(echo /cache/dist/*-amd64.oci.tar) ./loom test full "$PART"
       - uses: actions/upload-artifact@v4
         if: always()
         with: {name: "result-${{ matrix.part }}", path: /cache/results, overwrite: true}
@@ -79,8 +99,7 @@ jobs:
       OVNLOOM_CACHE: /cache
     steps:
       - run: |
-          apt-get update && apt-get install -y git ca-certificates gh qemu-user-static binfmt-support arch-test
-          update-binfmts --enable qemu-aarch64
+          apt-get update && apt-get install -y git ca-certificates gh buildah
           git config --system safe.directory "$GITHUB_WORKSPACE"
       - uses: actions/checkout@v5
         with: {persist-credentials: false}
@@ -90,7 +109,8 @@ jobs:
         run: ./loom parts
       - name: Check that the tag is the version
         run: grep -Fx "version = \"${GITHUB_REF_NAME#v}\"" pyproject.toml
-      - run: ./loom release --registry "ghcr.io/${GITHUB_REPOSITORY_OWNER,,}"
+      - uses: actions/download-artifact@v4
+        with: {name: dist, path: dist}
       - name: Publish
         env:
           GH_TOKEN: ${{ github.token }}

@@ -8,11 +8,16 @@
 ARG BASE=docker.io/library/debian:trixie-slim
 
 FROM ${BASE} AS base
-COPY deploy/image/packages.txt /usr/share/ovnloom/packages.txt
-# A base that was made from the same list (the sandbox's) has them: then nothing is fetched.
-RUN packages=$(sed 's/#.*//' /usr/share/ovnloom/packages.txt) \
- && if ! dpkg-query -W $packages >/dev/null 2>&1; then \
-      apt-get update && apt-get install -y --no-install-recommends $packages && rm -rf /var/lib/apt/lists/* \
+# The name of a list in deploy/image/ovn, which pins the packages of OVN and Open vSwitch.
+ARG OVN=25.03
+COPY deploy/image/packages.txt deploy/image/fetch-ovn.sh /usr/share/ovnloom/
+COPY deploy/image/ovn/ /usr/share/ovnloom/ovn/
+# The sandbox's base has all packages, and the list that it was made from.
+RUN cd /usr/share/ovnloom && if [ ! -e ovn.txt ]; then \
+      apt-get update && apt-get install -y --no-install-recommends ca-certificates \
+      && ./fetch-ovn.sh "ovn/$OVN.txt" "$(dpkg --print-architecture)" /tmp/ovn $(apt-get indextargets --format '$(REPO_URI)' "Label: Debian" | sort -u) \
+      && apt-get install -y --no-install-recommends $(sed 's/#.*//' packages.txt) /tmp/ovn/*.deb \
+      && cp "ovn/$OVN.txt" ovn.txt && rm -rf /var/lib/apt/lists/* /tmp/ovn \
       && find /usr/lib/cni -type f ! -name loopback ! -name portmap ! -name macvlan ! -name ipvlan -delete; \
     fi
 
@@ -24,12 +29,15 @@ ARG PIP_FIND_LINKS
 ARG PIP_CERT
 # With it, bytecode has no timestamps.
 ARG SOURCE_DATE_EPOCH
-COPY pyproject.toml deploy/image/ovnloom-src.pth /tmp/ovnloom/
-# Installs the dependencies, the command and the entry points of a package without files: those come last, by the path file.
+COPY pyproject.toml deploy/image/python.txt deploy/image/ovnloom-src.pth /tmp/ovnloom/
+# Installs the dependencies as python.txt locks them, and the command and the entry points of a package without files: those come last, by the path file.
 RUN cd /tmp/ovnloom && touch README.md LICENSE \
  && python3 -m venv /opt/ovnloom \
- && /opt/ovnloom/bin/pip install --no-cache-dir . \
- && /opt/ovnloom/bin/pip uninstall --yes pip \
+ && sed -n '/^setuptools==/,/[0-9a-f]$/p' python.txt >setuptools.txt \
+ && /opt/ovnloom/bin/pip install --no-cache-dir --requirement setuptools.txt \
+ && /opt/ovnloom/bin/pip install --no-cache-dir --no-build-isolation --no-deps --requirement python.txt \
+ && /opt/ovnloom/bin/pip install --no-cache-dir --no-build-isolation --no-deps . \
+ && /opt/ovnloom/bin/pip uninstall --yes pip setuptools \
  && mv ovnloom-src.pth "$(/opt/ovnloom/bin/python -c 'import sysconfig; print(sysconfig.get_path("purelib"))')" \
  && ln -s /opt/ovnloom/bin/ovnloom /usr/local/bin/ovnloom \
  && rm -rf /tmp/ovnloom

@@ -173,7 +173,7 @@ HOSTS = (
     "kubernetes.default.svc", "docs.pytest.org", "bford.info",
     "kubernetes.io", "github.com", "www.ovn.org", "docs.ovn.org", "docs.openvswitch.org", "www.cni.dev", "pkg.go.dev", "www.w3.org",
     "dl.k8s.io", "get.helm.sh", "example.com", "example.org", "keepachangelog.com", "semver.org", "example",
-    "helm.cilium.io", "metallb.io", "raw.githubusercontent.com", "submariner.io",
+    "helm.cilium.io", "metallb.io", "raw.githubusercontent.com", "submariner.io", "snapshot.debian.org",
 )  # fmt: skip
 _PRIVATE = re.compile(r"(?:10|172\.(?:1[6-9]|2\d|3[01])|192\.168)\.")  # RFC 1918
 

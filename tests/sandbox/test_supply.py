@@ -63,7 +63,7 @@ def test_a_flag_wins_over_the_cache_and_later_commands_keep_its_programs(tmp_pat
 
 
 def test_packages_have_all_programs_of_their_module() -> None:
-    modules = {one.name: one for one in (*golang.modules(), golang.kubeadm(), golang.helm3())}
+    modules = {one.name: one for one in (*golang.modules(), golang.kubernetes("1.30.3"), golang.kubeadm(), golang.helm3())}
     for (_, name), packages in conda.PACKAGES.items():
         assert sorted(program for package in packages for program in package.programs) == sorted(modules[name].programs)
 

@@ -11,7 +11,7 @@ from dataclasses import dataclass
 from pathlib import Path
 from uuid import uuid4
 
-from ovnloom.sandbox import build, install, oci, product, store, teardown
+from ovnloom.sandbox import build, install, oci, product, roots, store, teardown
 from ovnloom.sandbox.build import fresh_log
 from ovnloom.sandbox.cluster import boot_bare
 from ovnloom.sandbox.command import run
@@ -47,7 +47,10 @@ def build_release(cache: Cache, revision: str) -> Release:
         run(["git", "archive", f"--output={folder}/source.tar", tag], cwd=CHECKOUT)
         run(["tar", "-xf", folder / "source.tar", "-C", source])
         run([sys.executable, "-P", source / "cni/build.py", source / "build/cni"], log=log)
-        product.run_dockerfile(cache, log, source, "-t", name)
+        root = roots.earlier_product_root()
+        roots.make_root(cache, root, log)
+        base = product.import_base(cache, product.Buildah(cache, log), root)
+        product.run_dockerfile(cache, log, source, "-t", name, base=base)
         product.Buildah(cache, log)("push", "--disable-compression", name, f"oci:{layout.folder}:{tag}")
         manifest, config, layers = layout.parts()
         oci.write_archive(release.image, name, manifest, [config, *layers])

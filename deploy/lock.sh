@@ -1,0 +1,12 @@
+#!/bin/sh
+# lock.sh [--upgrade]: locks Python's dependencies with their hashes. It needs uv.
+set -eu
+cd "$(dirname "$0")/.."
+lock() { uv pip compile --quiet --universal --python-version 3.11 --generate-hashes --no-annotate --custom-compile-command deploy/lock.sh "$@"; }
+subset() { lock --constraint sandbox/locks/dev.txt "$@"; }
+
+lock pyproject.toml --extra dev --output-file sandbox/locks/dev.txt "$@"
+echo setuptools | subset pyproject.toml - --output-file deploy/image/python.txt
+# What `./loom up` needs.
+python3 -c 'import tomllib; print(*tomllib.load(open("pyproject.toml", "rb"))["project"]["optional-dependencies"]["sandbox"], "typer", sep="\n")' |
+  subset - --output-file sandbox/locks/cluster.txt
