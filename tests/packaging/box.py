@@ -56,8 +56,13 @@ class Box:
             raise RuntimeError("the namespaces could not be made")
         return Path(f"/proc/{self._init.pid}/task/{self._init.pid}/children").read_text().strip()
 
+    @property
+    def entry(self) -> list[str]:
+        """The words that enter the namespaces, but not the root folder."""
+        return ["nsenter", "-t", self.pid, "-n", "-m", "-p", "--"]
+
     def words(self, program: tuple[str, ...]) -> list[str]:
-        return ["nsenter", "-t", self.pid, "-n", "-m", "-p", "--", "chroot", str(self.root), *WITH_SOURCES, *program]
+        return [*self.entry, "chroot", str(self.root), *WITH_SOURCES, *program]
 
     def _done(self, program: tuple[str, ...], env: Mapping[str, str]) -> subprocess.CompletedProcess[str]:
         words, whole = self.words(program), {"PATH": PATH, **env}

@@ -97,8 +97,7 @@ def node(box: Box, tmp_path: Path) -> Iterator[Node]:
     if not debian.exists():
         (pytest.fail if os.environ.get("CI_NO_SKIP") == "1" else pytest.skip)("needs the nodes' Debian folder (./loom build)")
     build.build(tmp_path / "programs", [oci.architecture()])
-    outside = box.words(())[:-2]  # without chroot
-    subprocess.run([*outside, "bash", "-euc", SETUP, "-", box.root, debian.resolve(), ROOT, tmp_path / "programs"], check=True)
+    subprocess.run([*box.entry, "bash", "-euc", SETUP, "-", box.root, debian.resolve(), ROOT, tmp_path / "programs"], check=True)
     made = Node(box, tmp_path)
     yield made
     made.close()
