@@ -406,6 +406,10 @@ async def test_a_new_forwarded_port_ends_connections_only_until_the_switch_has_r
     await site.start("plain", 65, web=5)
     snat = manifest("OvnSnatRule", "blue", ovnEip="blue", vpcSubnet="inside")
     await live.apply(address("blue", "external", 150), snat, address("web", "external", 152))
+    other_port = forward("web", "web.d", 501)
+    other_port["metadata"]["name"] = "other"
+    await live.apply(other_port)
+    await resolve_next_hops(site, "client", (forwarded,), 501)  # else the cached flows would send every packet to ovn-controller
     with live.busy_switch():
         await live.apply(forward("web", "web.d", 500))
         early = await site.flow("client", forwarded, 500)
