@@ -3,8 +3,9 @@
 from __future__ import annotations
 
 import asyncio
+import socket
 from collections.abc import Iterator
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 
 import pytest
 
@@ -16,13 +17,15 @@ from ovnloom.sdk.names import IP_ADDRESS, LOGICAL_SWITCH
 from ovnloom.sdk.testing import pod
 from tests.agent.conftest import a_node, bed
 from tests.agent.node import sh, wait
-from tests.functional.nat.test_ways import Site, are_unanswered, outside, seen, site
+from tests.functional.nat.test_ways import Site, outside, seen, site
 from tests.functional.ovn.conftest import Open
 from tests.functional.ovn.words import done
 from tests.functional.ovn_server import Ovn
+from tests.functional.probes import PATIENCE, SILENCE
 
 __all__ = ["a_node", "bed", "site"]
 pytestmark = pytest.mark.ovn
+ARP = 0x0806
 
 
 @contextmanager
@@ -36,6 +39,22 @@ def in_one_run_of_northd(ovn: Ovn) -> Iterator[None]:
     ovn.nbctl("--timeout=20", "--wait=sb", "sync")
 
 
+async def arp_is_answered(site: Site, sender: str, target: str, seconds: float) -> bool:
+    """Asks from the host outside. Its kernel would also accept the announcements that OVN sends for a new Pod."""
+    wire = await site.socket("router", socket.AF_PACKET)
+    wire.bind(("external", ARP))
+    own_mac = wire.getsockname()[4]
+    request = bytes.fromhex("0001080006040001") + own_mac + socket.inet_aton(sender) + bytes(6) + socket.inet_aton(target)
+    wire.sendto(request, ("external", ARP, 0, 0, b"\xff" * 6))
+    with suppress(TimeoutError):
+        async with asyncio.timeout(seconds):
+            while True:
+                packet = await asyncio.get_running_loop().sock_recv(wire, 100)
+                if packet[6:8] == b"\0\2" and packet[14:18] == socket.inet_aton(target) and packet[18:24] == own_mac:
+                    return True
+    return False
+
+
 @pytest.mark.node
 async def test_hosts_resolve_pods_on_a_vlan_whose_gateway_is_another_node(site: Site) -> None:
     web, host, router = outside("external", 5), outside("external", 254), outside("external", 9)
@@ -47,15 +66,20 @@ async def test_hosts_resolve_pods_on_a_vlan_whose_gateway_is_another_node(site: 
         "lr-add blue",
         f"lrp-add blue blue-external 02:00:00:00:00:09 {router[0]}/24",
         "lrp-set-gateway-chassis blue-external another-node",
+        "lrp-add blue blue-join 02:00:00:00:00:10 100.64.9.9/16",  # the node has a port there, and so it has the router
+        "lsp-add join join-blue",
+        "set Logical_Switch_Port join-blue type=router addresses=router options:router-port=blue-join",
         "lsp-add external external-blue",
         "set Logical_Switch_Port external-blue type=router addresses=router options:router-port=blue-external",
     )
     ovn.nbctl(*" -- ".join(commands).split())
     await site.live.settled()
 
+    assert await arp_is_answered(site, host[0], web[0], PATIENCE)
     assert await site.ask("router", web) == seen("web", host)
 
-    assert await are_unanswered(await site.flow("router", router[0]))
+    assert not await arp_is_answered(site, host[0], router[0], SILENCE)
+    await site.live.settled()
     learned = site.live.bed.node.run("ovn-sbctl", f"--db={ovn.remote('sb')}", "--bare", "--columns=ip", "list", "MAC_Binding")
     assert host[0] not in learned.split(), "only the gateway node may write it"
 
