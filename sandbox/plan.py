@@ -53,6 +53,10 @@ class Options:
     kernel: Kernel = "debian13"
     kubernetes: str = ""  # a release such as "1.30.3"; empty: the pinned one
 
+    def has_kubernetes(self, minor: int) -> bool:
+        """Says whether the cluster's Kubernetes is 1.*minor* or newer. The pinned one is."""
+        return not self.kubernetes or int(self.kubernetes.split(".")[1]) >= minor
+
     def check(self) -> None:
         """Raises ``BadPlan``."""
         host_slowness()

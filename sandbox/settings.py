@@ -47,9 +47,9 @@ def kubelet(plan: Plan, node: str) -> str:
         "localStorageCapacityIsolation": False,
         "evictionHard": {"memory.available": "50Mi"},
         "maxPods": 250,
-        "featureGates": {"KubeletCrashLoopBackOffMax": True},
-        "crashLoopBackOff": {"maxContainerRestartPeriod": "1s"},
     }
+    if plan.options.has_kubernetes(32):
+        of_container |= {"featureGates": {"KubeletCrashLoopBackOffMax": True}, "crashLoopBackOff": {"maxContainerRestartPeriod": "1s"}}
     return json.dumps(
         {
             "kind": "KubeletConfiguration",
@@ -83,6 +83,7 @@ def kube_proxy(plan: Plan, node: str) -> str:
             "kind": "KubeProxyConfiguration",
             "apiVersion": "kubeproxy.config.k8s.io/v1alpha1",
             "mode": "nftables" if on_host_kernel and plan.options.proxy == "ipvs" else plan.options.proxy,
+            **({} if plan.options.has_kubernetes(31) else {"featureGates": {"NFTablesProxyMode": True}}),
             "hostnameOverride": node,
             "clusterCIDR": plan.pods,
             "clientConnection": {"kubeconfig": "/pki/proxy.kubeconfig"},
