@@ -30,9 +30,11 @@ from ovnloom.agent.node.condition import (
     NodeWithConditions,
     without_conditions,
 )
+from ovnloom.agent.node.drivers import Drivers
 from ovnloom.agent.node.host import Host
 from ovnloom.agent.node.host_check import HostCheck, tunnel_of
 from ovnloom.agent.node.node_annotations import NodeAnnotations
+from ovnloom.agent.pod_network import own_namespace
 from ovnloom.agent.pod_network.configs import PodConfigs
 from ovnloom.agent.pod_network.desired import desired_in
 from ovnloom.agent.pod_network.pods import PodNetworks
@@ -46,10 +48,7 @@ from ovnloom.agent.runtime.cni import CniHandler
 from ovnloom.agent.runtime.cni_findings import CniFindings
 from ovnloom.agent.runtime.gateways import Gateways
 from ovnloom.agent.runtime.port_backup import PortBackup
-from ovnloom.agent.switch import ovs
-from ovnloom.agent.switch.ovs import Switch
-from ovnloom.agent.switch.traffic import marked
-from ovnloom.agent.uplink.uplinks import Uplinks
+from ovnloom.agent.switch.port_ids import marked
 from ovnloom.core.base.errors import Invalid
 from ovnloom.core.base.wait import Signal
 from ovnloom.core.config import Config
@@ -74,7 +73,10 @@ from ovnloom.core.process.workers import Workers
 from ovnloom.core.reading.contexts import NodeContext
 from ovnloom.core.reading.readers import changed_reads
 from ovnloom.core.reading.view import View
+from ovnloom.sdk.drivers import DriverContext, NetworkNamespace, Veth
 from ovnloom.sdk.names import PROVIDER_NETWORK, report_key
+from ovnloom.sdk.switch import ovs
+from ovnloom.sdk.switch.ovs import Switch
 
 log = structlog.get_logger()
 
@@ -149,6 +151,7 @@ class Agent:
             self._wanted,
             of_pods=lambda: self.node_state.of_pods,
             of_packages=lambda: self.node_state.of_packages,
+            of_drivers=lambda: self.drivers.node_state(),
             mtu=options.mtu,
             may_want_nothing=lambda: options.non_primary and self._synced and self.nodes.get("", options.node_name) is not None,
         )
@@ -159,7 +162,7 @@ class Agent:
         self._plugin_metrics = PluginMetrics(plugins, self._view)
         process_metrics.observe(self.client)
         self.pod_ports = PodPorts(self.switch)
-        notes = Path(options.ovs_socket.removeprefix("unix:")).parent
+        notes = self._run_folder = Path(options.ovs_socket.removeprefix("unix:")).parent
         self.port_backup = PortBackup(self.switch, self.pod_ports, notes / "pod-ports")
         self.pod_networks = PodNetworks(
             self.switch,
@@ -193,17 +196,14 @@ class Agent:
         writer = Writer(client, self.caches, lambda: True)
         self.events = Events(writer, "kube-ovn-cni")
         self.context = NodeContext(self.caches, writer, self.events, name)
-        self.uplinks = Uplinks(self.switch, notes / "uplinks", self._ask_api)
-        self.context.uplinks = self.uplinks.reports
-        self.uplinks.changes.listen(self.context.uplinks_changed)
-        self.host.changes.listen(self._routers_changed)
+        self.drivers = Drivers(self.switch, self._driver_context, self.host.changed)
         self.workers = Workers(plugins, self.context, self._worker_failed, hook="node_workers")
         self.node_state = NodeState(
             lambda: self._plugins,
             self._plugin_kinds,
             self.pod_states,
             self._view,
-            self.uplinks.want,
+            self.drivers.want,
             pods_alone=options.non_primary,
         )
         self._synced = self._bound = False
@@ -222,6 +222,7 @@ class Agent:
             *self.check.errors,
             *self.node_state.package_errors,
             *self.host.package_errors,
+            *self.drivers.errors,
             *self._options.left_out,
             *self._plugin_kinds.problems,
         ]
@@ -230,6 +231,8 @@ class Agent:
         """Waits until all changes that the agent has received are applied to the node and its Pods, or have failed."""
         await self.host.changes.wait_until(lambda: self._bound)
         await self.host.applied()
+        await self.drivers.applied()
+        await self.host.applied()  # drivers may have asked for ports
         await self.pod_networks.applied()
         await self.gateways.applied()
 
@@ -273,23 +276,29 @@ class Agent:
         self.pod_networks.port_changed(port)
         self.port_backup.port_changed(port)
 
-    def _routers_changed(self) -> None:
-        if self.context.routers != self.host.routers.errors:
-            self.context.routers = self.host.routers.errors
-            self.context.uplinks_changed()
+    def _driver_context(self, recheck: Callable[[], None]) -> DriverContext:
+        async def new_namespace(link: Veth, state: own_namespace.State) -> NetworkNamespace:
+            undo_logs = self._run_folder / "pod-networks"
+            return await own_namespace.create(link, state, undo_logs=undo_logs, userspace=self.switch.userspace, changed=recheck)
+
+        return DriverContext(self.switch, self.ovn_flows.watch, self.context, self._run_folder, recheck, self._ask_api, new_namespace)
 
     def _pod_config_changed(self, config: PodConfig) -> None:
         self.pod_networks.config_changed(config)
         self.objects.changed()
 
-    def _pod_state_changed(self, only_traffic: bool) -> None:
+    def _pod_state_changed(self, only_ports: bool) -> None:
         self.node_state.pods_changed()
-        self.host.traffic_changed() if only_traffic else self.host.changed()
+        if only_ports:
+            self.host.ports_changed()
+        else:
+            self.host.changed()
 
     async def _applied_for(self, port: str) -> None:
         """Returns when everything that plugins want because of the pod with *port* is applied."""
-        if self.pod_states.wants(port):
+        if values := self.pod_states.values_of(port):
             await self.host.applied()
+            await self.drivers.applied(values)
 
     def _wanted(self) -> Mapping[str, HostState]:
         node = self.nodes.get("", self._options.node_name)
@@ -332,7 +341,7 @@ class Agent:
         """That of the node's NIC in the ProviderNetwork *network*; 0 if it was never in it. While a node boots, pods come before the NIC:
         then it is what the node said last.
         """
-        if report := self.uplinks.reports.get(network):
+        if report := self.context.uplinks.get(network):
             return report.mtu
         node = self.nodes.get("", self._options.node_name)
         said = node.metadata.labels.get(report_key(network, "mtu"), "") if node else ""
@@ -380,7 +389,7 @@ class Agent:
             tasks.create_task(self.host.run())
             tasks.create_task(self._findings.run())
             tasks.create_task(self.check.run())
-            tasks.create_task(self.uplinks.run())
+            tasks.create_task(self.drivers.run())
             tasks.create_task(RaGuard(self.switch).run())
             tasks.create_task(self.ovn_flows.run())
             tasks.create_task(NodeAnnotations(self.client, self.nodes, self._options.node_name, self.switch, self.host, self.objects).run())

@@ -9,7 +9,6 @@ import structlog
 from ovnloom.agent.desired.plugin_kinds import PluginKinds
 from ovnloom.agent.desired.pod_state import PodStates
 from ovnloom.core.desired.host import HostState
-from ovnloom.core.desired.host_uplink import Uplink
 from ovnloom.core.kube.kinds import Node
 from ovnloom.core.plugin_host import packages
 from ovnloom.core.plugin_host.plugins import PluginSet
@@ -21,8 +20,9 @@ log = structlog.get_logger()
 
 
 class NodeState:
-    """*want_uplinks* is called with the uplinks among the values. *pods_alone*: there may be values for pods and none for the node.
+    """*hand_on* is called with the values, and whether all plugins have answered.
 
+    *pods_alone*: there may be values for pods and none for the node.
     *of_pods* has the keys of values that exist only because of pods, *of_packages* of those that only packages return.
     """
 
@@ -32,12 +32,12 @@ class NodeState:
         plugin_kinds: PluginKinds,
         pod_states: PodStates,
         new_view: Callable[[], View],
-        want_uplinks: Callable[[Iterable[Uplink]], None],
+        hand_on: Callable[[Mapping[str, HostState], bool], None],
         *,
         pods_alone: bool,
     ) -> None:
         self._plugins, self._plugin_kinds, self._pod_states, self._new_view = plugins, plugin_kinds, pod_states, new_view
-        self._want_uplinks, self._pods_alone = want_uplinks, pods_alone
+        self._hand_on, self._pods_alone = hand_on, pods_alone
         self.of_pods: Set[str] = frozenset()
         self.of_packages: Set[str] = frozenset()
         self._brought_by_packages = frozenset(plugin.name for plugin in plugins().plugins if packages.brought_class(type(plugin)))
@@ -113,5 +113,5 @@ class NodeState:
             self.of_pods = self._merged.keys() - of_node_alone
             for conflict in conflicts[len(self._conflicts) + len(self._package_conflicts) :]:
                 log.warning("pod_state.conflict", reason=str(conflict))
-        if not self._unanswered:  # one of them may want a NIC that the bridge has
-            self._want_uplinks(value for value in self._merged.values() if isinstance(value, Uplink))
+        if self._merged or self._pods_alone:  # otherwise the Node has no address yet
+            self._hand_on(self._merged, not self._unanswered)

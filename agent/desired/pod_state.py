@@ -4,16 +4,17 @@ from __future__ import annotations
 
 from collections import defaultdict
 from collections.abc import Callable, Iterable, Mapping
+from itertools import chain
 from typing import NamedTuple
 
 import structlog
 
 from ovnloom.agent.pods.attachment import ADDRESSES, NETWORK, POD_INTERFACE, PublishedAttachment, attachment_of
 from ovnloom.agent.pods.request import INTERFACE
-from ovnloom.agent.switch.ovs import Switch
 from ovnloom.core.base.errors import Invalid, Retry
 from ovnloom.core.base.multimap import Multimap
-from ovnloom.core.desired.host import HostState, OvsMirror, OvsQos, PortExternalId, Unchanged
+from ovnloom.core.desired.driver_value import DriverValue
+from ovnloom.core.desired.host import HostState, PortExternalId, Unchanged
 from ovnloom.core.kube.cache import Cache
 from ovnloom.core.kube.kinds import PODS, Pod
 from ovnloom.core.kube.names import DEFAULT_PROVIDER
@@ -22,6 +23,7 @@ from ovnloom.core.plugin_host.plugins import Plugin, PluginSet
 from ovnloom.core.reading.readers import ReaderIndex, ReadKey
 from ovnloom.core.reading.view import View
 from ovnloom.sdk.internal.host_values import checked
+from ovnloom.sdk.switch.ovs import Switch
 
 log = structlog.get_logger()
 
@@ -37,7 +39,7 @@ class _Place(NamedTuple):
 
 class PodStates:
     """Ports of pods are those of *switch* that name a pod. *changed* is called when the values differ from before; its argument says
-    whether only rates and mirrors do.
+    whether only external_ids of ports and values of drivers do.
 
     *report_error* is called with the pod, the plugin's name and the error when a plugin fails. ``Invalid`` is no failure of the plugin: the
     controller reports it to the pod's author. *attachment_changed* is called for each port with what the controller says of its
@@ -63,9 +65,9 @@ class PodStates:
         self._readers = ReaderIndex()
         self._values: dict[str, dict[str, tuple[HostState, ...]]] = {}  # port -> plugin -> its last good answer
 
-    def wants(self, port: str) -> bool:
-        """Whether any plugin wants something of the node because of *port*."""
-        return port in self._values
+    def values_of(self, port: str) -> list[HostState]:
+        """Returns what plugins want of the node because of *port*."""
+        return list(chain.from_iterable(self._values.get(port, {}).values()))
 
     def by_plugin(self) -> list[tuple[str, list[HostState]]]:
         """All that plugins want because of pods."""
@@ -135,7 +137,7 @@ class PodStates:
             self._values[port] = now
         if now != before:
             values = (value for answers in (before, now) for answer in answers.values() for value in answer)
-            self._changed(all(isinstance(value, OvsQos | OvsMirror | PortExternalId | Unchanged) for value in values))
+            self._changed(all(isinstance(value, DriverValue | PortExternalId | Unchanged) for value in values))
 
     def _answers(
         self, attachment: PublishedAttachment, port: str, before: dict[str, tuple[HostState, ...]]

@@ -7,16 +7,16 @@ from itertools import count
 from pathlib import Path
 
 from ovnloom.agent.base.metrics import OVN_UNSUPPORTED
-from ovnloom.agent.flows import external_arp, fragments, hairpin, nat_announcements
+from ovnloom.agent.flows import external_arp, fragments, hairpin
 from ovnloom.agent.flows.stale_connections import StaleConnections
-from ovnloom.agent.switch.flow_keeper import FlowKeeper
-from ovnloom.agent.switch.ovs import Switch
-from ovnloom.agent.switch.vswitchd import database_socket
 from ovnloom.sdk import openflow
 from ovnloom.sdk.openflow import Flow
 from ovnloom.sdk.pipeline import Pipeline, PipelineWatch, Unsupported
+from ovnloom.sdk.switch.flow_keeper import FlowKeeper
+from ovnloom.sdk.switch.ovs import Switch
+from ovnloom.sdk.switch.vswitchd import database_socket
 
-_COOKIES = (external_arp.COOKIE, fragments.COOKIE, hairpin.COOKIE, nat_announcements.COOKIE)
+_COOKIES = (external_arp.COOKIE, fragments.COOKIE, hairpin.COOKIE)
 _TURNED_OFF = (
     "help for UDP fragments and first hairpin replies, announcements of IPv6 NAT addresses and of gateway failovers, "
     "moving UDP flows to a new backend or NAT target, and the plugin flows"
@@ -53,7 +53,6 @@ class OvnFlows:
             tasks.create_task(keeper.run())
             if isinstance(layout, Pipeline):
                 tasks.create_task(self.stale_connections.run(layout))
-                tasks.create_task(nat_announcements.run(self._switch, layout))
 
     def _messages(self, layout: Pipeline | Unsupported, *, is_first: bool) -> bytes:
         """The first write also deletes the flows for another layout or of another release of ovnloom, in the same transaction."""
@@ -67,4 +66,4 @@ class OvnFlows:
     def _flows(self, pipeline: Pipeline) -> list[Flow]:
         first, *others = fragments.flows(pipeline, userspace=self._switch.userspace)
         watched = first._replace(watched=True)  # ovn-controller deletes all flows when it starts
-        return [watched, *others, *external_arp.flows(pipeline), *hairpin.flows(pipeline), *nat_announcements.flows(pipeline)]
+        return [watched, *others, *external_arp.flows(pipeline), *hairpin.flows(pipeline)]

@@ -14,9 +14,6 @@ import structlog
 
 from ovnloom.agent.pods.attachment import PublishedAttachment
 from ovnloom.agent.pods.ip_object import IpObjects
-from ovnloom.agent.switch import ovs
-from ovnloom.agent.switch.flow_keeper import FlowKeeper
-from ovnloom.agent.switch.ovs import Switch
 from ovnloom.core.kube import backoff
 from ovnloom.core.kube.attachments import pod_in_network
 from ovnloom.core.kube.cache import Cache
@@ -25,6 +22,9 @@ from ovnloom.core.kube.names import DEFAULT_PROVIDER, port_of
 from ovnloom.sdk import openflow, tenants
 from ovnloom.sdk.names import MAY_ROUTE
 from ovnloom.sdk.openflow import Flow
+from ovnloom.sdk.switch import ovs
+from ovnloom.sdk.switch.flow_keeper import FlowKeeper
+from ovnloom.sdk.switch.ovs import Switch
 
 log = structlog.get_logger()
 

@@ -23,15 +23,15 @@ from functools import partial
 from itertools import islice
 from typing import NamedTuple
 
-from ovnloom.agent.switch import vswitchd
-from ovnloom.agent.switch.flow_keeper import monitor_flows
-from ovnloom.agent.switch.ovs import Switch
 from ovnloom.core.base.wait import Signal
 from ovnloom.sdk.flow_monitor import ADDED, REMOVED, Pattern, Send, Update
 from ovnloom.sdk.openflow import ECHO_REQUEST, EXPERIMENTER, Bits, tlv
 from ovnloom.sdk.pipeline import Pipeline, actions
 from ovnloom.sdk.pipeline.actions import Group, SourceNat
 from ovnloom.sdk.pipeline.releases import BALANCED
+from ovnloom.sdk.switch import vswitchd
+from ovnloom.sdk.switch.flow_keeper import monitor_flows
+from ovnloom.sdk.switch.ovs import Switch
 
 # Each deletion walks the datapath's whole table. If more changes at once, a gateway port has moved or the node has joined a Vpc.
 MOST_AT_ONCE = 100

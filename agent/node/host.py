@@ -10,7 +10,6 @@ from collections.abc import Callable, Iterable, Mapping, Set
 from contextlib import suppress
 from functools import partial
 from itertools import chain
-from pathlib import Path
 from typing import TypeVar
 
 import structlog
@@ -18,12 +17,9 @@ import structlog
 from ovnloom.agent.firewall import forwarding, inherited_rules, nft
 from ovnloom.agent.node import kernel
 from ovnloom.agent.node.notifications import Notifications
-from ovnloom.agent.node.one_armed_routers import OneArmedRouters
 from ovnloom.agent.pod_network import conntrack
-from ovnloom.agent.switch import vswitchd
 from ovnloom.agent.switch.diff import excessive_mtu, network_mtu, switch_writes, tunnel_writes
-from ovnloom.agent.switch.ovs import Operation, Switch, SwitchError, next_cfg
-from ovnloom.agent.switch.traffic import netem_removals, traffic_writes
+from ovnloom.agent.switch.port_ids import external_id_writes
 from ovnloom.core.base.wait import Signal
 from ovnloom.core.desired.host import (
     MAIN_TABLE,
@@ -34,7 +30,6 @@ from ovnloom.core.desired.host import (
     Link,
     NftRule,
     NftSet,
-    OneArmedRouter,
     OvsPort,
     Route,
     SourceTranslation,
@@ -44,14 +39,13 @@ from ovnloom.core.desired.host import (
 from ovnloom.core.kube import backoff
 from ovnloom.sdk.internal.kernel import netns, nftables
 from ovnloom.sdk.internal.kernel.rtnetlink import NETFILTER, Netlink
+from ovnloom.sdk.switch.ovs import Switch, SwitchError
 
 log = structlog.get_logger()
 
 State = TypeVar("State", bound=HostState)
-Name = TypeVar("Name", str, int)
 
 COLLECT_FOR = 0.02  # seconds: notifications come in bursts (a dozen for one veth), which are handled together
-NETEM_WAIT = 5.0  # seconds for ovs-vswitchd to take netem off a port
 
 
 class Host:
@@ -60,7 +54,8 @@ class Host:
     *of_pods* returns the keys of values that exist only because of pods, *of_packages* of those that come only from installed packages. The
     node is ready without these values, and if one fails, the others are still applied. ``package_errors`` has the errors of packages.
 
-    *may_want_nothing* returns whether no values are an answer. Else the node's own are not known yet, and nothing is touched.
+    *of_drivers* returns the values that node drivers need. *may_want_nothing* returns whether no values are an answer. Else the node's own
+    are not known yet, and nothing is touched.
     """
 
     def __init__(
@@ -70,13 +65,14 @@ class Host:
         *,
         of_pods: Callable[[], Set[str]] = frozenset,
         of_packages: Callable[[], Set[str]] = frozenset,
+        of_drivers: Callable[[], Iterable[HostState]] = tuple,
         mtu: int = 0,
         may_want_nothing: Callable[[], bool] = lambda: False,
     ) -> None:
         self._may_want_nothing = may_want_nothing
         self._switch, self._wanted, self._of_pods, self._of_packages = switch, wanted, of_pods, of_packages
         self._configured_mtu = mtu
-        self.routers = OneArmedRouters(Path(switch.endpoint.removeprefix("unix:")).with_name("pod-networks"), self.changed)
+        self._of_drivers = of_drivers
         self.mtu = 0  # of pods without a Subnet's own; 0: not known yet
         self.problems: tuple[str, ...] = ("not looked at yet",)
         self.package_errors: list[str] = []
@@ -87,7 +83,7 @@ class Host:
         self._translations: frozenset[Translation] = frozenset()
         self._source_nat: dict[str, str] = {}  # the settings of each block
         self._dirty = asyncio.Event()
-        self._whole = True  # whether more than rates and mirrors may have changed
+        self._whole = True  # whether more may have changed than ``ports_changed`` says
         self._passes_started = self._passes_finished = 0  # calls of converge
         self._firewall_dirty = True
         self._text = ""  # of the table, as rendered
@@ -97,7 +93,6 @@ class Host:
         self._nftables = nftables.NftTables(f"inet {nft.TABLE}")
         self._notifications = Notifications(self.changed, self._firewall_changed, self._rulesets_changed)
         self._seen: object = None  # of the switch, what concerns the node itself
-        self._seen_traffic = 0
         self._refused: list[str] = []  # by the kernel, what the node works without
         self._refused_by_switch: list[str] = []
 
@@ -109,8 +104,8 @@ class Host:
         self._whole = True
         self._dirty.set()
 
-    def traffic_changed(self) -> None:
-        """Only rates or mirrors may have changed: then the kernel is not read, which takes much longer."""
+    def ports_changed(self) -> None:
+        """Only external_ids of ports or values of drivers have changed: then the kernel is not read, which takes much longer."""
         self._dirty.set()
 
     async def applied(self) -> None:
@@ -127,16 +122,13 @@ class Host:
         self.changes.changed()
 
     def _switch_changed(self) -> None:
-        ports = [value.name for value in (*self._wanted().values(), *self.routers.ports) if isinstance(value, OvsPort)]
+        ports = [value.name for value in (*self._wanted().values(), *self._of_drivers()) if isinstance(value, OvsPort)]
         switch = self._switch
         state = [(switch.interfaces.get(name), switch.bridge_of(name)) for name in ports]
         seen = (switch.connected, switch.external_ids, sorted(switch.bridges), state)
         if seen != self._seen:  # ports of pods come and go
             self._seen = seen
             self.changed()
-        if switch.traffic_changes != self._seen_traffic:
-            self._seen_traffic = switch.traffic_changes
-            self.traffic_changed()
 
     async def run(self) -> None:
         """Never returns; cancel it."""
@@ -150,7 +142,7 @@ class Host:
                 self._passes_started += 1
                 whole, self._whole = self._whole, False
                 try:
-                    problems = await self.converge() if whole else await self._converge_traffic()
+                    problems = await self.converge() if whole else await self._converge_ports()
                     failures = 0
                 except (OSError, SwitchError, ValueError) as error:
                     failures, self._whole = failures + 1, True
@@ -164,7 +156,6 @@ class Host:
                 self._report(problems)
         finally:
             self._notifications.stop()
-            await self.routers.stop()
 
     async def _wait_for_change(self, at_most: float | None) -> None:
         """Returns when something has changed, at the latest after *at_most* seconds."""
@@ -191,12 +182,11 @@ class Host:
             return ["the Node has no address on the join Subnet yet (the controller gives it)"]
         if not self._switch.connected:
             return [f"no connection to the local switch at {self._switch.endpoint}"]
-        await self.routers.apply([v for v in wanted.values() if isinstance(v, OneArmedRouter)], userspace=self._switch.userspace)
-        values = [*wanted.values(), *self.routers.ports]
+        values = [*wanted.values(), *self._of_drivers()]
         former_mtu = self.mtu
         self.package_errors = []
         blocked = await self._apply_to_switch(values)
-        await self._apply_traffic(values)
+        await self._apply_to_ports(values)
         blocked += await self._apply_to_kernel(values)
         if self.mtu != former_mtu:  # the MTU of pods is known only after the kernel was read
             await self._apply_to_switch(values)
@@ -207,10 +197,10 @@ class Host:
         self.package_errors += [reason for reason in refused if reason.startswith(package_prefixes)]
         return blocked
 
-    async def _converge_traffic(self) -> list[str]:
+    async def _converge_ports(self) -> list[str]:
         wanted = self._wanted()
         if (wanted or self._may_want_nothing()) and self._switch.connected:
-            await self._apply_traffic(list(wanted.values()))
+            await self._apply_to_ports(list(wanted.values()))
         return list(self.problems)
 
     async def _apply_to_switch(self, values: list[HostState]) -> list[str]:
@@ -221,30 +211,11 @@ class Host:
         needed = [operations for key, operations in writes.on_switch.items() if key not in optional]
         await self._switch.commit([*chain.from_iterable(needed)])
         further = {key: operations for key, operations in writes.on_switch.items() if key in optional}
-        refused = [f"{key}: {error}" for key, error in (await self._commit_apart(further)).items()]
+        refused = [f"{key}: {error}" for key, error in (await self._switch.commit_apart(further)).items()]
         if refused and refused != self._refused_by_switch:
             log.warning("switch.refused", reasons=refused)
         self._refused_by_switch = refused
         return self._blocked(writes.blocked)
-
-    async def _commit_apart(self, units: Mapping[Name, list[Operation]]) -> dict[Name, SwitchError]:
-        """Commits *units* together, or each alone if the switch refuses that. Returns why some of them were refused.
-
-        Raises ``SwitchError`` if there is no connection.
-        """
-        try:
-            await self._switch.commit([operation for unit in units.values() for operation in unit])
-            return {}
-        except SwitchError:
-            if not self._switch.connected:
-                raise
-        refused = {}
-        for name, unit in units.items():
-            try:
-                await self._switch.commit(unit)
-            except SwitchError as error:
-                refused[name] = error
-        return refused
 
     def _blocked(self, messages: Mapping[str, str]) -> list[str]:
         """Of *messages* by key, those that keep the node from being ready. Those of packages are added to ``package_errors``."""
@@ -259,18 +230,8 @@ class Host:
         optional = self._of_pods() | self._of_packages()
         return [value for value in values if value.key not in optional]
 
-    async def _apply_traffic(self, values: list[HostState]) -> None:
-        """Rates and mirrors. One that the switch refuses, such as a pod's, keeps no other from being applied."""
-        if removals := netem_removals(values, self._switch):
-            await self._switch.commit([*removals, next_cfg()])
-            with suppress(vswitchd.SwitchAway):
-                await vswitchd.wait_until_current(self._switch.endpoint, NETEM_WAIT)
-        units = traffic_writes(values, self._switch)
-        if not units:
-            return
-        log.info("traffic.written", changes=len(units))
-        for place, error in (await self._commit_apart(dict(enumerate(units)))).items():
-            log.error("traffic.refused", operations=units[place], reason=str(error))
+    async def _apply_to_ports(self, values: list[HostState]) -> None:
+        await self._switch.commit_each("external_ids", external_id_writes(values, self._switch))
 
     async def _apply_to_kernel(self, values: list[HostState]) -> list[str]:
         links = {v.name for v in values if isinstance(v, Link)} | {v.link for v in values if isinstance(v, Address | Route) and v.link}

@@ -10,7 +10,6 @@ import structlog
 
 from ovnloom.agent.node.condition import NodeWithConditions
 from ovnloom.agent.node.host import Host
-from ovnloom.agent.switch.ovs import Switch
 from ovnloom.core.base.wait import Signal
 from ovnloom.core.kube import backoff
 from ovnloom.core.kube.cache import Cache
@@ -19,6 +18,7 @@ from ovnloom.core.kube.kinds import NODES
 from ovnloom.core.kube.names import CHASSIS
 from ovnloom.core.kube.wire import decode
 from ovnloom.sdk.names import POD_MTU, TUNNEL_ADDRESSES, USERSPACE_DATAPATH
+from ovnloom.sdk.switch.ovs import Switch
 
 log = structlog.get_logger()
 

@@ -19,7 +19,6 @@ from ovnloom.agent.pod_network.desired import DesiredState
 from ovnloom.agent.pod_network.reconciler import Reconciler
 from ovnloom.agent.pods.attachment import MADE_WITH
 from ovnloom.agent.pods.pod_ports import PodPorts
-from ovnloom.agent.switch import ovs
 from ovnloom.core.kube.cache import Cache
 from ovnloom.core.kube.kinds import PODS, Pod
 from ovnloom.core.kube.names import CONFIGURED_BY
@@ -28,6 +27,7 @@ from ovnloom.core.kube.resource import Key, key_of
 from ovnloom.core.reading.readers import ReadKey
 from ovnloom.core.reading.view import View
 from ovnloom.sdk.internal.kernel import netns
+from ovnloom.sdk.switch import ovs
 
 log = structlog.get_logger()
 

@@ -13,9 +13,9 @@ import structlog
 
 from ovnloom.agent.pod_network.desired import DesiredState, DesiredStateUnknown
 from ovnloom.agent.pod_network.namespace import PodNamespace
-from ovnloom.agent.uplink.carrier import Carriers
 from ovnloom.core.base.wait import Signal
 from ovnloom.core.kube import backoff
+from ovnloom.sdk.internal.carrier import Carriers
 from ovnloom.sdk.internal.kernel import netns
 from ovnloom.sdk.internal.kernel.rtnetlink import NETFILTER
 from ovnloom.sdk.internal.kernel.subscriptions import ADDRESSES, LINKS, NETCONF, NFTABLES, ROUTES, RULES, TC, listen, subscribe

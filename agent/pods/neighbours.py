@@ -16,8 +16,8 @@ from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
 from typing import NamedTuple
 
-from ovnloom.agent.pods.frames import ARP, ETHERTYPE_IPV6, icmpv6
 from ovnloom.agent.pods.request import TRY_AGAIN, CniError
+from ovnloom.sdk.frames import ARP, ETHERTYPE_IPV6, icmpv6
 
 PAUSE = 0.1  # seconds for an answer
 QUESTIONS = 2  # for each address that should be free: a packet may be lost

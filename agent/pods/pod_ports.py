@@ -8,8 +8,8 @@ from contextlib import asynccontextmanager
 from weakref import WeakValueDictionary
 
 from ovnloom.agent.pods.attachment import CONTAINER
-from ovnloom.agent.switch import ovs
 from ovnloom.core.desired.host import BRIDGE
+from ovnloom.sdk.switch import ovs
 
 
 class PodPorts:

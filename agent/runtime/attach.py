@@ -15,7 +15,6 @@ from functools import partial
 import structlog
 
 from ovnloom.agent.base.metrics import ADDRESS, FLOWS, ROUTE, CniMetrics
-from ovnloom.agent.base.undo import Undo
 from ovnloom.agent.flows.ra_guard import router_id
 from ovnloom.agent.node.host import Host
 from ovnloom.agent.pod_network.pods import POD_UID, PodNetworks
@@ -45,8 +44,6 @@ from ovnloom.agent.pods.request import (
 )
 from ovnloom.agent.pods.veth import PodInterface, host_end
 from ovnloom.agent.runtime import gateways, result
-from ovnloom.agent.switch import ovs
-from ovnloom.agent.uplink.database import BRIDGE_MAPPINGS
 from ovnloom.core.base.errors import shown
 from ovnloom.core.base.wait import Signal
 from ovnloom.core.desired.host import BRIDGE, Route
@@ -58,7 +55,9 @@ from ovnloom.core.kube.names import ALLOCATED, CONFIGURED_BY, DEFAULT_PROVIDER, 
 from ovnloom.core.kube.pod_config import ConfiguredInterface, PodConfig
 from ovnloom.sdk.internal.kernel import netns
 from ovnloom.sdk.internal.kernel.values import version
+from ovnloom.sdk.internal.undo import Undo
 from ovnloom.sdk.names import PROVIDER_NETWORK, VLAN_ID, VXLAN_PORTS
+from ovnloom.sdk.switch import ovs
 
 log = structlog.get_logger()
 
@@ -373,7 +372,7 @@ class Attaching:
     async def _check_neighbours(self, attachment: PublishedAttachment) -> None:
         """Raises ``CniError`` if a host on the VLAN of *attachment* has one of its addresses, or its gateway does not answer."""
         network, subnet = attachment.annotation(PROVIDER_NETWORK), self._subnets.get("", attachment.annotation(LOGICAL_SWITCH))
-        mappings = self._switch.external_ids.get(BRIDGE_MAPPINGS, "").split(",")
+        mappings = self._switch.external_ids.get(ovs.BRIDGE_MAPPINGS, "").split(",")
         bridge = next((bridge for name, _, bridge in (mapping.partition(":") for mapping in mappings) if name == network), "")
         if not (network and bridge and subnet):
             return

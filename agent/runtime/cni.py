@@ -23,7 +23,6 @@ from ovnloom.agent.pods.request import (
 from ovnloom.agent.pods.veth import PodInterface, host_end
 from ovnloom.agent.runtime import gateways
 from ovnloom.agent.runtime.attach import Attaching
-from ovnloom.agent.switch import ovs
 from ovnloom.core.desired.host import BRIDGE, Route
 from ovnloom.core.kube.cache import Cache
 from ovnloom.core.kube.client import ApiError
@@ -31,6 +30,7 @@ from ovnloom.core.kube.kinds import Pod
 from ovnloom.core.kube.names import DEFAULT_PROVIDER, VENDOR, machine_of
 from ovnloom.core.kube.resource import Metadata
 from ovnloom.sdk.internal.kernel import netns
+from ovnloom.sdk.switch import ovs
 
 log = structlog.get_logger()
 

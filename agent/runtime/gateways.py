@@ -15,10 +15,10 @@ import structlog
 from ovnloom.agent.pods import veth
 from ovnloom.agent.pods.attachment import POD_INTERFACE, PublishedAttachment
 from ovnloom.agent.pods.request import INTERFACE, CniError
-from ovnloom.agent.switch import ovs
 from ovnloom.core.desired.host import Route
 from ovnloom.sdk.internal.kernel import netns
 from ovnloom.sdk.internal.kernel.values import version
+from ovnloom.sdk.switch import ovs
 
 log = structlog.get_logger()
 

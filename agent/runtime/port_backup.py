@@ -15,11 +15,11 @@ import structlog
 
 from ovnloom.agent.pods import veth
 from ovnloom.agent.pods.pod_ports import PodPorts
-from ovnloom.agent.switch import ovs
 from ovnloom.core.base.wait import Signal
 from ovnloom.core.desired.host import BRIDGE
 from ovnloom.core.kube.names import VENDOR
 from ovnloom.sdk.internal.kernel import netns
+from ovnloom.sdk.switch import ovs
 
 log = structlog.get_logger()
 

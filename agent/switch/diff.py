@@ -6,9 +6,9 @@ from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field, replace
 from itertools import chain
 
-from ovnloom.agent.switch import ovs
 from ovnloom.core.desired.host import HostState, OvsExternalId, OvsPort
 from ovnloom.sdk.names import TUNNEL_OVERHEAD
+from ovnloom.sdk.switch import ovs
 
 DEFAULT_ENCAP_IP = "ovn-encap-ip-default"  # ovn-controller(8): the tunnel address of ports without ``encap-ip``
 TEMPORARY = {"ovnloom": "temporary"}  # in external_ids of an interface: its port is removed when no plugin returns it any more

@@ -7,23 +7,34 @@ from collections.abc import Mapping
 from importlib import import_module
 from importlib.abc import Loader, MetaPathFinder
 from importlib.machinery import ModuleSpec
-from types import ModuleType
+from types import CodeType, ModuleType
 
 from ovnloom.core.base.renamed import deprecated
 
 ALIASES: dict[str, str] = {}  # former name -> today's
+PACKAGES: set[str] = set()  # former packages that have nothing but aliases
 
 
 def add(package: str, successors: Mapping[str, str]) -> None:
     """*successors* has, for each package of today, the names below *package* that its modules had. ``ovnloom.`` is left out."""
     for home, former_names in successors.items():
         for former in former_names.split():
-            ALIASES[f"ovnloom.{package}.{former}"] = f"ovnloom.{home}.{former.rpartition('.')[2]}"
+            rename(f"{package}.{former}", f"{home}.{former.rpartition('.')[2]}")
+
+
+def rename(former: str, today: str) -> None:
+    ALIASES[f"ovnloom.{former}"] = f"ovnloom.{today}"
 
 
 class _Finder(MetaPathFinder, Loader):
     def find_spec(self, fullname: str, path: object = None, target: object = None) -> ModuleSpec | None:
+        if fullname in PACKAGES:
+            return ModuleSpec(fullname, None, is_package=True)
         return ModuleSpec(fullname, self) if fullname in ALIASES else None
+
+    def get_code(self, fullname: str) -> CodeType:
+        """Serves ``python -m``."""
+        return compile(f"import runpy; runpy.run_module({ALIASES[fullname]!r}, run_name='__main__')", fullname, "exec")
 
     def exec_module(self, module: ModuleType) -> None:
         successor = ALIASES[module.__name__]

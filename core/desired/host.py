@@ -12,7 +12,8 @@ from dataclasses import dataclass, field
 from typing import Literal, TypeAlias
 
 from ovnloom.core.base.renamed import keep_older_names, moved
-from ovnloom.core.desired.host_uplink import Uplink
+from ovnloom.core.desired.driver_value import DriverValue
+from ovnloom.core.desired.host_uplink import Uplink as Uplink
 
 NODE_LINK = "ovn0"  # the node's own port of the integration bridge
 BRIDGE = "br-int"  # the integration bridge: pods and ``ovn0`` are its ports
@@ -287,7 +288,7 @@ class PortExternalId:
 
 
 @dataclass(frozen=True, slots=True)
-class OvsQos:
+class OvsQos(DriverValue):
     """The QoS of what the switch sends out of *port*, that is, to the pod: see ovs-vswitchd.conf.db(5), "QoS TABLE".
 
     *type* is ``linux-htb`` with *queues* (number -> its ``other_config``: ``{0: {"max-rate": "10000000"}}``), ``linux-netem`` or another.
@@ -307,7 +308,7 @@ class OvsQos:
 
 
 @dataclass(frozen=True, slots=True)
-class OvsMirror:
+class OvsMirror(DriverValue):
     """Copies to the port *output* what *ports* of the same bridge send and receive, or, if *every_port*, all of them.
 
     If several plugins return it, also for different pods, their ports are merged.
@@ -325,7 +326,7 @@ class OvsMirror:
 
 
 @dataclass(frozen=True, slots=True)
-class OneArmedRouter:
+class OneArmedRouter(DriverValue):
     """A next hop on the logical switch *port*: it forwards what it gets to its *gateways* on the same switch, and answers BFD.
 
     *addresses* have prefix lengths. It has a network namespace of its own, so its traffic never meets the node's routes or firewall. It
@@ -370,10 +371,7 @@ HostState: TypeAlias = (
     | OvsExternalId
     | TunnelAddress
     | PortExternalId
-    | OvsQos
-    | OvsMirror
-    | Uplink
-    | OneArmedRouter
+    | DriverValue
     | Unchanged
 )
 

@@ -1,15 +1,16 @@
-"""NICs that connect a node to physical networks. The agent takes them over and gives them back (``agent/uplink``)."""
+"""NICs that connect a node to physical networks. The node driver of ``underlay`` takes them over and gives them back."""
 
 from __future__ import annotations
 
 from dataclasses import dataclass
 
 from ovnloom.core.base.renamed import also_named
+from ovnloom.core.desired.driver_value import DriverValue
 
 
 @also_named(make_vlan="create_vlan_device", every_vlan_device="move_all_vlan_devices")
 @dataclass(frozen=True, slots=True)
-class Uplink:
+class Uplink(DriverValue):
     """Connects the node to the physical *network*: *nic* becomes a port of the Open vSwitch *bridge*.
 
     The bridge takes over the NIC's MAC, MTU, addresses and routes, so the node keeps using the NIC. The agent saves this configuration

@@ -101,7 +101,7 @@ class NodeContext(WorkerContext):
         self.routers: Mapping[str, str] | None = None
 
     def uplinks_changed(self) -> None:
-        """For core: ``uplinks`` or ``routers`` has changed."""
+        """For core and drivers: ``uplinks`` or ``routers`` has changed."""
         for signal in self._changes.values():
             signal.changed()
 

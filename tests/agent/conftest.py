@@ -147,6 +147,7 @@ class Bed:
                 before = self.writes
                 await asyncio.sleep(0.3)  # for notifications of the kernel and the switch
                 await self.agent.host.applied()
+                await self.agent.drivers.applied()
 
     async def waits(self, requests: int = 1) -> None:
         """Returns when so many ADDs have found their pod and wait for something."""
@@ -197,7 +198,7 @@ async def running(node: TestNode, patience: float = PATIENCE, config: Config | N
     agent._synced = agent._bound = True
     agent._plugin_kinds.unsynced.clear()
     agent.switch.start()
-    workers = asyncio.gather(agent.host.run(), agent.port_backup.run())
+    workers = asyncio.gather(agent.host.run(), agent.drivers.run(), agent.port_backup.run())
     runner = await serve_cni(cni_application(agent.answer), bed.socket)
     try:
         yield bed

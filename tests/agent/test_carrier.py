@@ -6,7 +6,7 @@ import asyncio
 
 import pytest
 
-from ovnloom.agent.uplink import carrier
+from ovnloom.sdk.internal import carrier
 
 
 async def test_a_loss_counts_at_once_and_a_return_when_it_has_lasted(monkeypatch: pytest.MonkeyPatch) -> None:

@@ -9,10 +9,10 @@ import pytest
 
 from ovnloom.agent.firewall.nft import render
 from ovnloom.agent.switch.diff import network_mtu, switch_writes, tunnel_writes
-from ovnloom.agent.switch.ovs import Bridge, Interface, Port, Switch
-from ovnloom.agent.switch.traffic import traffic_writes
+from ovnloom.agent.switch.port_ids import external_id_writes
 from ovnloom.core.desired.host import Address, HostState, Link, NftRule, NftSet, OvsExternalId, OvsPort, PortExternalId, Sysctl, Unchanged
 from ovnloom.sdk.internal.host_values import checked, merge
+from ovnloom.sdk.switch.ovs import Bridge, Interface, Port, Switch
 
 
 @pytest.mark.parametrize(
@@ -140,8 +140,8 @@ def test_tunnels_end_at_further_addresses_as_long_as_somebody_wants_them() -> No
 
 def test_ids_of_a_pods_port_go_when_nobody_wants_them() -> None:
     def writes(*wanted: HostState, **ids: str) -> list[Any]:
-        units = traffic_writes(wanted, held_switch(external_ids={"iface-id": "a.b", **ids}))
-        return [operation["mutations"] for [operation, _] in units]
+        units = external_id_writes(wanted, held_switch(external_ids={"iface-id": "a.b", **ids}))
+        return [operation["mutations"] for [operation] in units]
 
     value = PortExternalId("ovn0", "encap-ip", "198.51.100.1")
     held = {"encap-ip": "198.51.100.1", "ovnloom-wanted": "encap-ip"}

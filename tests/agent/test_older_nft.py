@@ -81,6 +81,6 @@ async def test_the_sets_of_the_released_agent_are_replaced_by_harmless_ones(a_no
 def test_no_other_table_of_the_node_has_maps_or_declares_sets() -> None:
     """Those in the namespaces of pods may."""
     in_pods = ("natgateway", "egressgateway")
-    sources = [*repository.ROOT.glob("agent/uplink/*.py"), *repository.ROOT.glob("plugins/*/*.py")]
+    sources = [*repository.ROOT.glob("plugins/underlay/uplink/*.py"), *repository.ROOT.glob("plugins/*/*.py")]
     texts = {path: path.read_text() for path in sources if path.parent.name not in in_pods}
     assert not [path for path, text in texts.items() if any(words in text for words in ("map {", "type ipv4_addr", "type ipv6_addr"))]

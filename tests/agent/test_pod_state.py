@@ -122,7 +122,7 @@ async def test_an_agent_that_knows_nothing_yet_takes_nothing_away(bed: Bed, netn
     bed.pod(ingress_rate="10")
     assert (await bed.add(netns)).status == 200
     bed.agent._synced = False
-    bed.agent.host.traffic_changed()
+    bed.agent.host.ports_changed()
     await bed.settled()
     assert rows(bed, "Queue")
 

@@ -5,7 +5,7 @@ from collections.abc import Awaitable, Callable
 
 import pytest
 
-from ovnloom.agent.base.undo import Undo
+from ovnloom.sdk.internal.undo import Undo
 
 
 class Steps:

@@ -6,7 +6,7 @@ import json
 from dataclasses import replace
 from pathlib import Path
 
-from ovnloom.agent.uplink.note import BOOT_ID_FILE, TakeoverNote, TakeoverNotes
+from ovnloom.plugins.underlay.uplink.note import BOOT_ID_FILE, TakeoverNote, TakeoverNotes
 from ovnloom.sdk.internal.kernel.rtnetlink import Message
 
 

@@ -13,12 +13,13 @@ from pathlib import Path
 
 import pytest
 
-from ovnloom.agent.switch import vswitchd
-from ovnloom.agent.switch.ovs import SwitchError
-from ovnloom.agent.uplink import bypass, carrier, dbus, networkd, takeover, uplinks, vlan
-from ovnloom.agent.uplink.note import TakeoverNotes
 from ovnloom.core.desired.host_uplink import Uplink, UplinkReport
+from ovnloom.plugins.underlay.uplink import bypass, dbus, networkd, takeover, uplinks, vlan
+from ovnloom.plugins.underlay.uplink.note import TakeoverNotes
+from ovnloom.sdk.internal import carrier
 from ovnloom.sdk.internal.kernel.rtnetlink import Device
+from ovnloom.sdk.switch import vswitchd
+from ovnloom.sdk.switch.ovs import SwitchError
 from tests.agent import uplink_agent
 from tests.agent.node import Node, need_node, node, sh, wait
 from tests.agent.uplink_agent import OFFICE, PATIENCE, until

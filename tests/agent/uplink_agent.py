@@ -17,10 +17,10 @@ from contextlib import asynccontextmanager, suppress
 from dataclasses import replace
 from pathlib import Path
 
-from ovnloom.agent.switch.ovs import Switch
-from ovnloom.agent.uplink import dbus
-from ovnloom.agent.uplink.uplinks import Uplinks
 from ovnloom.core.desired.host_uplink import Uplink
+from ovnloom.plugins.underlay.uplink import dbus
+from ovnloom.plugins.underlay.uplink.uplinks import Uplinks
+from ovnloom.sdk.switch.ovs import Switch
 from tests.agent.wire import ask_api
 
 PATIENCE = 90.0  # seconds: the machine may be busy with other tests

@@ -13,9 +13,9 @@ from collections.abc import Callable, Iterator
 from contextlib import AbstractAsyncContextManager, contextmanager
 from pathlib import Path
 
-from ovnloom.agent.uplink import give_back
-from ovnloom.agent.uplink.uplinks import Uplinks
 from ovnloom.core.desired.host_uplink import Uplink
+from ovnloom.plugins.underlay.uplink import give_back
+from ovnloom.plugins.underlay.uplink.uplinks import Uplinks
 from ovnloom.sdk.internal.kernel.rtnetlink import GET_NEIGHBOUR, Netlink, Request
 from tests.agent import uplink_agent
 from tests.agent.node import Node, sh, wait

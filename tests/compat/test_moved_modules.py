@@ -2,7 +2,10 @@
 
 from __future__ import annotations
 
+import subprocess
+import sys
 from importlib import import_module
+from pathlib import Path
 
 import pytest
 
@@ -23,3 +26,11 @@ def test_a_module_can_be_imported_from_its_former_package() -> None:
     from ovnloom.agent.pods import veth as today
 
     assert veth is today
+
+
+def test_the_program_that_gives_nics_back_keeps_its_name(tmp_path: Path) -> None:
+    """The start script of the switch of 0.3.0 calls it."""
+    notes = tmp_path / "uplinks"
+    notes.mkdir()
+    subprocess.run([sys.executable, "-m", "ovnloom.agent.uplink.give_back", notes], check=True)
+    assert not notes.exists(), "it removes the folder when no NIC is left"

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import ast
 from collections import Counter
+from importlib.metadata import entry_points
 from pathlib import Path
 
 from tests.conventions import repository, rules
@@ -64,6 +65,7 @@ def test_no_module_lies_idle() -> None:
                 imported |= {alias.name for alias in node.names}
     modules = {p: "ovnloom." + ".".join(p.with_suffix("").parts) for p in repository.python("core", "agent", "central", "cli", "plugins")}
     entries = {f"ovnloom.plugins.{name}.{module}" for name in repository.plugins() for module in ("plugin", "agent")}
+    entries |= {entry.module for entry in entry_points(group="ovnloom.node_drivers")}
     modules = {p: name for p, name in modules.items() if p.name not in ("__init__.py", "__main__.py")}
     idle = [str(p) for p, name in modules.items() if name not in imported | STARTED | entries]
     assert not idle, idle

@@ -20,7 +20,7 @@ from tests.thorough import FULL
 
 STANDARD = {
     "__init__.py", "plugin.py", "model.py", "rows.py", "validate.py", "settings.py", "agent.py", "commands.py", "metrics.py", "fields.py",
-    "rbac.yaml", "admission.yaml", "manifests.yaml", "README.md", "crds",
+    "driver.py", "rbac.yaml", "admission.yaml", "manifests.yaml", "README.md", "crds",
 }  # fmt: skip
 PLUGINS = repository.plugins()
 every_plugin = pytest.mark.parametrize("name", PLUGINS)

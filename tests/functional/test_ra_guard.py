@@ -8,8 +8,8 @@ import time
 import pytest
 
 from ovnloom.agent.flows.ra_guard import GUARD, ROUTER, RaGuard
-from ovnloom.agent.switch.ovs import Switch
 from ovnloom.core.base import net
+from ovnloom.sdk.switch.ovs import Switch
 from tests.agent.test_on_a_node import eventually
 from tests.functional.acl.chassis import Chassis
 from tests.functional.ovn_server import Ovn, ovn

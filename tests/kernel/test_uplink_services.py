@@ -14,7 +14,7 @@ from pathlib import Path
 
 import pytest
 
-from ovnloom.agent.uplink import lease, networkd
+from ovnloom.plugins.underlay.uplink import lease, networkd
 from ovnloom.sdk.internal.kernel import netns
 from tests.agent.node import Node, pod_namespace, sh, stopped_node, wait
 from tests.agent.uplink_agent import OFFICE, until

@@ -14,9 +14,9 @@ from pathlib import Path
 
 import pytest
 
-from ovnloom.agent.switch import vswitchd
-from ovnloom.agent.uplink import dbus, networkd, uplinks, vlan
 from ovnloom.core.desired.host_uplink import Uplink
+from ovnloom.plugins.underlay.uplink import dbus, networkd, uplinks, vlan
+from ovnloom.sdk.switch import vswitchd
 from tests.agent.node import Node, node, sh, wait
 from tests.agent.uplink_agent import OFFICE, until
 from tests.agent.uplink_checks import (

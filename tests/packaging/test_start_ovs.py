@@ -299,8 +299,8 @@ def test_flows_are_kept_from_a_newer_northd_once_there_are_some(registered: Node
 # What kube-ovn-cni does when eth0 is to lead to the network office, but for the way there (tests/agent/test_uplinks.py).
 TAKE = """
 from pathlib import Path
-from ovnloom.agent.uplink import configuration, device
-from ovnloom.agent.uplink.note import TakeoverNote, TakeoverNotes
+from ovnloom.plugins.underlay.uplink import configuration, device
+from ovnloom.plugins.underlay.uplink.note import TakeoverNote, TakeoverNotes
 from ovnloom.sdk.internal.kernel.rtnetlink import Netlink
 with Netlink() as netlink:
     nic, bridge = (device.by_name(netlink.devices(), name) for name in ("eth0", "br-office"))

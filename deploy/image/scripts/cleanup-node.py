@@ -190,7 +190,9 @@ def main() -> None:
     remove_files("cni-conf")
     remove_files("cni-bin")
     wait_for_daemons()
-    run(sys.executable, "-m", "ovnloom.agent.uplink.give_back", str(HOST / "run-openvswitch/uplinks"))  # NICs of physical networks
+    run(
+        sys.executable, "-m", "ovnloom.plugins.underlay.uplink.give_back", str(HOST / "run-openvswitch/uplinks")
+    )  # NICs of physical networks
     remove_encryption = (sys.executable, "-m", "ovnloom.plugins.encryption.remove", "--stopped", str(HOST / "run-openvswitch"))
     if (HOST / "run-openvswitch/encryption").exists() and not run(*remove_encryption):
         sys.exit("encryption's rules may still drop tunnel packets; the kubelet runs this again")

@@ -20,10 +20,10 @@ give_nics_back() {
       vsctl del-br "$bridge"
     fi
   done
-  [ ! -d $R/uplinks ] || python3 -m ovnloom.agent.uplink.give_back $R/uplinks "${kept[@]}"
+  [ ! -d $R/uplinks ] || python3 -m ovnloom.plugins.underlay.uplink.give_back $R/uplinks "${kept[@]}"
 }
 # No Pod follows for now, and kube-ovn-cni may be gone too. The node needs its NICs to hear of the next Pod and to pull its image.
-give_nics_back_for_good() { [ ! -d $R/uplinks ] || python3 -m ovnloom.agent.uplink.give_back --ending $R/uplinks; }
+give_nics_back_for_good() { [ ! -d $R/uplinks ] || python3 -m ovnloom.plugins.underlay.uplink.give_back --ending $R/uplinks; }
 
 # $R/flows has a file for each bridge that must not pass a packet without certain flows, such as those that keep clear tunnels off the wire.
 has_required_flows() { compgen -G "$R/flows/*" >/dev/null; }

@@ -52,6 +52,8 @@ class Message(NamedTuple):
 
 
 class Request(NamedTuple):
+    """A *message* to send, with its type and ``NLM_F_`` flags."""
+
     kind: int
     message: Message
     flags: int = 0
@@ -83,6 +85,7 @@ class Device:
 
 
 def parse(kind: int, body: bytes) -> Message:
+    """Parses the *body* of a message of the type *kind*."""
     return unpack(body, _HEADER_SIZES[kind])
 
 
@@ -104,6 +107,7 @@ def split(packet: bytes) -> Iterator[tuple[int, int, bytes]]:
 
 
 def attributes(data: bytes) -> Iterator[tuple[int, bytes]]:
+    """Yields the type and value of each attribute in *data*."""
     while len(data) >= 4:
         length, kind = struct.unpack_from("=HH", data)
         if length < 4:
@@ -113,14 +117,17 @@ def attributes(data: bytes) -> Iterator[tuple[int, bytes]]:
 
 
 def attribute(kind: int, value: bytes) -> bytes:
+    """Packs one attribute."""
     return struct.pack("=HH", len(value) + 4, kind) + value + bytes(-len(value) % 4)
 
 
 def u32(value: int) -> bytes:
+    """Packs a number in the host's byte order."""
     return struct.pack("=I", value)
 
 
 def number(value: bytes) -> int:
+    """Unpacks a number in the host's byte order."""
     return int.from_bytes(value, sys.byteorder)
 
 

@@ -46,6 +46,7 @@ def checksum(name: str) -> bool | None:
 
 
 def set_checksum(name: str, on: bool) -> None:
+    """Turns transmit checksum offload of the device *name* on or off."""
     _ethtool(name, _STXCSUM, int(on))
 
 

@@ -8,7 +8,7 @@ from ipaddress import ip_address
 
 import pytest
 
-from ovnloom.agent.pods.announce import advertisement
+from ovnloom.sdk.frames import advertisement
 from ovnloom.sdk.names import HAIRPIN_IPS
 from ovnloom.sdk.pipeline.releases import RELEASES
 from tests.agent.conftest import a_node, bed

@@ -14,7 +14,6 @@ from typing import Any
 
 import pytest
 
-from ovnloom.agent.pods.frames import RARP
 from ovnloom.core.kube.merged_kinds import as_struct
 from ovnloom.plugins.loadbalancer.plugin import LoadBalancerPlugin
 from ovnloom.plugins.nat.plugin import NatPlugin
@@ -23,6 +22,7 @@ from ovnloom.plugins.nat.rules import OVN_DNAT_RULES, OVN_FIPS, ROUTER_LB_RULES
 from ovnloom.plugins.underlay.plugin import UnderlayPlugin
 from ovnloom.plugins.vip.plugin import VipPlugin
 from ovnloom.sdk import IPS
+from ovnloom.sdk.frames import RARP
 from ovnloom.sdk.internal.kernel import netns
 from ovnloom.sdk.names import IP_ADDRESS, LOGICAL_SWITCH, report_key
 from ovnloom.sdk.testing import pod

@@ -11,7 +11,8 @@ from pathlib import Path
 import pytest
 
 from ovnloom.agent.base.metrics import OVN_UNSUPPORTED
-from ovnloom.agent.flows import fragments, hairpin, nat_announcements
+from ovnloom.agent.flows import fragments, hairpin
+from ovnloom.plugins.nat import announcements
 from ovnloom.sdk.pipeline import Pipeline, PipelineWatch, Unsupported, releases
 from ovnloom.sdk.pipeline import watch as pipeline_watch
 from ovnloom.sdk.testing import pod
@@ -22,7 +23,7 @@ from tests.functional.probes import PATIENCE
 
 __all__ = ["a_node", "bed"]
 pytestmark = [pytest.mark.node, pytest.mark.ovn]
-OUR_COOKIES = {fragments.COOKIE, hairpin.COOKIE, nat_announcements.COOKIE}
+OUR_COOKIES = {fragments.COOKIE, hairpin.COOKIE, announcements.COOKIE}
 
 
 def bridge_flows(live: LiveCluster) -> list[tuple[int, int, str]]:

@@ -5,13 +5,16 @@ from __future__ import annotations
 import asyncio
 import threading
 from collections.abc import Iterator
-from contextlib import ExitStack, contextmanager, suppress
+from contextlib import ExitStack, contextmanager
 from functools import partial
 
 import pytest
 
-from ovnloom.agent.node.host import Host
-from ovnloom.agent.switch.ovs import Switch
+from ovnloom.agent.main import Agent, Options
+from ovnloom.core.hooks import AgentHooks
+from ovnloom.core.kube.access import Access
+from ovnloom.core.kube.client import Client
+from ovnloom.core.plugin_host.plugins import PluginSet
 from ovnloom.plugins.nat.agent import NatAgent
 from ovnloom.sdk.internal.kernel import netns
 from ovnloom.sdk.testing import FakeCluster, pod
@@ -38,14 +41,17 @@ def agent(nodes: Site, world: FakeCluster, node: str) -> Iterator[None]:
     wanted, stopped = {value.key: value for value in world.node_state(NatAgent, node)}, threading.Event()
 
     async def run() -> None:
-        switch = Switch(f"unix:{nodes.ovn.home}/{node}.sock")
-        switch.start()
-        task = asyncio.create_task(Host(switch, lambda: wanted).run())
+        options = Options(node, ovs_socket=f"unix:{nodes.ovn.home}/{node}.sock")
+        part = Agent(PluginSet([], AgentHooks), Client(Access("http://127.0.0.1:1")), options)
+        part.host._wanted = lambda: wanted
+        part.drivers.want(wanted, is_complete=True)
+        part.switch.start()
+        tasks = [asyncio.create_task(part.host.run()), asyncio.create_task(part.drivers.run())]
         await asyncio.to_thread(stopped.wait)
-        task.cancel()
-        with suppress(asyncio.CancelledError):
-            await task
-        await switch.stop()
+        for task in tasks:
+            task.cancel()
+        await asyncio.wait(tasks)
+        await part.switch.stop()
 
     with netns.opened(f"/run/netns/{nodes.tag}-{node}") as namespace:
         thread = threading.Thread(target=in_namespace, args=(namespace, lambda: asyncio.run(run())))

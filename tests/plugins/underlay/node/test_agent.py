@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 import json
 from collections.abc import Mapping
 from typing import Any
@@ -107,15 +108,21 @@ def test_a_dead_link_is_reported_and_the_labels_stay() -> None:
     assert changes(node("n1", labels, **{key: "true"}), [office], {"office": UplinkReport("eth1", 1500)}) == NodePatch({}, {key: None})
 
 
-async def test_the_agent_of_a_node_takes_nics_once_it_knows_the_networks() -> None:
+async def test_the_agent_of_a_node_takes_nics_once_it_knows_the_networks(monkeypatch: pytest.MonkeyPatch) -> None:
     """With all plugins that a node has."""
     agent = Agent(load(AGENT, Config()), Client(Access("http://127.0.0.1:1")), Options("n1"))
     agent.nodes.upsert(decode(agent.nodes.kind, json.dumps({"metadata": {"name": "n1"}}).encode()))
     agent.caches[PROVIDER_NETWORKS.resource].upsert(network("office"))
-    agent._synced = True
+    agent._synced = agent.switch.connected = True
+    driver = agent.drivers["uplinks"]
+    monkeypatch.setattr(driver, "run", asyncio.Event().wait)  # this machine's NICs stay as they are
+    running = asyncio.create_task(agent.drivers.run())
     agent._wanted()
-    assert agent.uplinks._wanted is None, "a NIC that the bridge has stays there"
+    await agent.drivers.applied()
+    assert driver.uplinks._wanted is None, "a NIC that the bridge has stays there"
     agent._plugin_kinds.unsynced.clear()
     agent.node_state.changed()
     agent._wanted()
-    assert agent.uplinks._wanted == {"office": Uplink("office", "eth1", "br-office", frozenset({0}))}
+    await agent.drivers.applied()
+    running.cancel()
+    assert driver.uplinks._wanted == {"office": Uplink("office", "eth1", "br-office", frozenset({0}))}
