@@ -2,6 +2,8 @@
 """Prints a list of OVN's and Open vSwitch's packages with their checksums, from the signed index of a Debian suite.
 
 deploy/pin_ovn.py http://mirror.example.com/debian unstable >deploy/image/ovn/26.03.txt
+
+Further arguments name other packages.
 """
 
 from __future__ import annotations
@@ -48,13 +50,13 @@ def snapshot_of(folder: Path) -> str:
     return f"{SNAPSHOTS}/{parsedate_to_datetime(date) + SNAPSHOT_DELAY:%Y%m%dT%H%M%SZ}"
 
 
-def main(mirror: str, suite: str) -> None:
+def main(mirror: str, suite: str, *packages: str) -> None:
     with tempfile.TemporaryDirectory() as scratch:
         options = update_index(mirror, suite, Path(scratch))
-        print(f"# Written by deploy/pin_ovn.py from Debian {suite}. ../fetch-ovn.sh describes the format.")
+        print(f"# Written by deploy/pin_ovn.py from Debian {suite}. deploy/image/fetch-ovn.sh describes the format.")
         print("archive", snapshot_of(Path(scratch)))
         for architecture in ARCHITECTURES:
-            names = [f"{package}:{architecture}" for package in PACKAGES]
+            names = [f"{package}:{architecture}" for package in packages or PACKAGES]
             shown = subprocess.check_output(["apt-cache", *options, "--no-all-versions", "show", *names], text=True)
             for stanza in shown.strip().split("\n\n"):
                 package = message_from_string(stanza)
@@ -62,6 +64,6 @@ def main(mirror: str, suite: str) -> None:
 
 
 if __name__ == "__main__":
-    if len(sys.argv) != 3:
+    if len(sys.argv) < 3:
         sys.exit(__doc__)
     main(*sys.argv[1:])

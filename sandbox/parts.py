@@ -25,7 +25,8 @@ How = Literal["default tier", "one process", "side by side", "cluster phases", "
 class Part:
     """Runs the tests in *paths* and not in *without*, of which *keyword* (pytest's ``-k``) may choose some, on a new *cluster* if any.
 
-    *variables* are set for them. *needs* names variables that the caller has to set. *ovn* names other packages of OVN than the image's.
+    *variables* are set for them. *needs* names variables that the caller has to set.
+    *builds* has variables that choose other packages, such as ``OVNLOOM_OVN``.
     """
 
     name: str
@@ -37,7 +38,7 @@ class Part:
     choice: specs.Choice | None = None
     variables: Mapping[str, str] = field(default_factory=dict)
     needs: tuple[str, ...] = ()
-    ovn: str = ""
+    builds: Mapping[str, str] = field(default_factory=dict)
 
     @property
     def arguments(self) -> list[str]:
@@ -65,6 +66,7 @@ ALERTS, WIRE, OUTAGES = (files("e2e", name) for name in ("alerts", "on_the_wire"
 FROM_RELEASE, CILIUM = files("upgrade", "from_release"), files("addons", "cilium")
 UPLINKS = files("kernel", "uplinks", "uplink_services")
 OVN_UPGRADE = files("kernel", "another_ovn")
+OVN_26_03 = {"OVNLOOM_OVN": "26.03", "OVNLOOM_IMAGE": ""}
 PARTS = (
     Part("default", how="default tier"),
     Part("unit", folders("plugins", "core", "cli", "conventions", "compat", "takeover", "monitoring", "cni"), how="side by side"),
@@ -73,11 +75,18 @@ PARTS = (
     Part("sandbox", folders("sandbox")),
     Part("kernel", (*kernel_tests.TESTS, *kernel_tests.MORE_TESTS), without=(*UPLINKS, *OVN_UPGRADE), how="guest"),
     Part("kernel-uplinks", UPLINKS, how="guest"),
-    Part("kernel-ovn-upgrade", OVN_UPGRADE, how="guest", ovn="26.03"),
-    Part("kernel-26.03", kernel_tests.TESTS, how="guest", variables=DEFAULT_TESTS, ovn="26.03"),
-    Part("pairs-26.03", PATHS, cluster=CONTAINERS, variables=DEFAULT_TESTS, ovn="26.03"),
+    Part("kernel-ovn-upgrade", OVN_UPGRADE, how="guest", builds=OVN_26_03),
+    Part("kernel-26.03", kernel_tests.TESTS, how="guest", variables=DEFAULT_TESTS, builds=OVN_26_03),
+    Part("pairs-26.03", PATHS, cluster=CONTAINERS, variables=DEFAULT_TESTS, builds=OVN_26_03),
     Part("kubernetes-1.30", folders("e2e"), how="cluster phases", cluster=Options(kubernetes="1.30.3"), variables=DEFAULT_TESTS),
-    Part("kubernetes-1.36", folders("e2e"), how="cluster phases", cluster=Options(kubernetes="1.36.8"), variables=DEFAULT_TESTS),
+    Part(
+        "kubernetes-1.36",
+        folders("e2e"),
+        how="cluster phases",
+        cluster=Options(kubernetes="1.36.8"),
+        variables=DEFAULT_TESTS,
+        builds={"OVNLOOM_CONTAINERD": "2"},
+    ),
     Part("cluster", folders("e2e"), without=(*PATHS, *ALERTS, *WIRE, *OUTAGES), how="cluster phases", cluster=CONTAINERS),
     *split(Part("pairs", PATHS, cluster=CONTAINERS), triples_0="triples-0", triples_1="triples-1", triples_2="triples-2"),
     Part("alerts", ALERTS, cluster=CONTAINERS),
@@ -113,8 +122,7 @@ def run_part(run: Run, part: Part, *, install: bool) -> None:
     plan = make_plan(run.plan.cache, run.plan.name, part.cluster or Options())
     teardown.down(plan)
     environment = dict(os.environ)
-    if part.ovn:
-        os.environ.update(OVNLOOM_OVN=part.ovn, OVNLOOM_IMAGE="")
+    os.environ.update(part.builds)
     try:
         if part.how == "default tier":
             run.variables = {"OVNLOOM_TESTS": "", "CI_NO_SKIP": "1"}

@@ -17,6 +17,7 @@ RELEASE = "trixie"
 EPOCH = 1_000_000_000  # the time of all files in images
 IMAGE = CHECKOUT / "deploy" / "image"
 PRODUCT_PACKAGES = IMAGE / "packages.txt"
+CONTAINERD_2 = CHECKOUT / "sandbox" / "locks" / "containerd-2.txt"  # Debian 13 has 1.7
 DEFAULT_OVN = "25.03"  # as in the Dockerfile
 # Images have no file times, by which Debian's bytecode is found stale: each process would compile the standard library anew.
 BYTECODE = "! command -v python3 || python3 -E -m compileall -qf --invalidation-mode unchecked-hash /usr/lib/python3*"
@@ -59,7 +60,13 @@ def node_root() -> Root:
         "containerd\nrunc\ncrun\ncontainernetworking-plugins\niproute2\niptables\nnftables\nipset\nconntrack\nkmod\nprocps\nethtool\n"
         "socat\npython3\niputils-ping\ntcpdump\ncurl\nutil-linux\nmount\nca-certificates\n"
     )
-    return Root("node", package_list(machine + "wget\nbind9-dnsutils\niperf\niperf3\nnetcat-openbsd"))
+    packages = package_list(machine + "wget\nbind9-dnsutils\niperf\niperf3\nnetcat-openbsd")
+    major = os.environ.get("OVNLOOM_CONTAINERD") or "1"
+    if major == "1":
+        return Root("node", packages)
+    if major == "2":
+        return Root("node", tuple(name for name in packages if name != "containerd"), pinned=CONTAINERD_2)
+    raise host.NotReady(f"OVNLOOM_CONTAINERD is {major!r}; set it to 1 or 2")
 
 
 def machine_root() -> Root:

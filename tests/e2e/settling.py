@@ -84,8 +84,10 @@ def _sync_kube_proxy(cluster: Cluster, node: str) -> None:
             if line.startswith(PROXY_RULES):
                 name, _, value = line.removeprefix(PROXY_RULES).rpartition(" ")
                 samples[name] = float(value)
+        # Before 1.33 both families share one sample.
+        has_families = "last_queued_timestamp_seconds" not in samples
         for family in cluster.families:
-            labels = f'{{ip_family="IPv{family}"}}'
+            labels = f'{{ip_family="IPv{family}"}}' if has_families else ""
             if samples[f"last_queued_timestamp_seconds{labels}"] > samples.get(f"last_timestamp_seconds{labels}", 0):
                 return False
         return not samples["endpoint_changes_pending"] and not samples["service_changes_pending"]
