@@ -75,9 +75,10 @@ PARTS = (
     Part("sandbox", folders("sandbox")),
     Part("kernel", (*kernel_tests.TESTS, *kernel_tests.MORE_TESTS), without=(*UPLINKS, *OVN_UPGRADE), how="guest"),
     Part("kernel-uplinks", UPLINKS, how="guest"),
-    Part("kernel-ovn-upgrade", OVN_UPGRADE, how="guest", builds=OVN_26_03),
+    Part("kernel-ovn-upgrade", OVN_UPGRADE, how="guest"),
+    Part("kernel-ovn-upgrade-26.03", OVN_UPGRADE, how="guest", builds=OVN_26_03),
     Part("kernel-26.03", kernel_tests.TESTS, how="guest", variables=DEFAULT_TESTS, builds=OVN_26_03),
-    Part("pairs-26.03", PATHS, cluster=CONTAINERS, variables=DEFAULT_TESTS, builds=OVN_26_03),
+    Part("servers-26.03", folders("functional", "agent"), how="side by side", variables=DEFAULT_TESTS, builds=OVN_26_03),
     Part("kubernetes-1.30", folders("e2e"), how="cluster phases", cluster=Options(kubernetes="1.30.3"), variables=DEFAULT_TESTS),
     Part(
         "kubernetes-1.36",

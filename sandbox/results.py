@@ -8,7 +8,7 @@ from dataclasses import asdict, dataclass
 from datetime import UTC, datetime
 from pathlib import Path
 
-from rich.table import Table
+from rich.table import Column, Table
 
 from ovnloom.sandbox import command
 from ovnloom.sandbox.paths import CHECKOUT, Cache
@@ -56,7 +56,7 @@ def missing(cache: Cache, parts: Sequence[str], commit: str) -> list[str]:
 
 
 def table(cache: Cache, parts: Sequence[str], commit: str) -> Table:
-    view = Table("part", "result", "time", "ended (UTC)", "second tries", box=None)
+    view = Table(Column("part", overflow="fold", no_wrap=True), "result", "time", "ended (UTC)", "second tries", box=None)
     for part in parts:
         result = recorded(cache, part, commit)
         if result is None:

@@ -18,7 +18,7 @@ EPOCH = 1_000_000_000  # the time of all files in images
 IMAGE = CHECKOUT / "deploy" / "image"
 PRODUCT_PACKAGES = IMAGE / "packages.txt"
 CONTAINERD_2 = CHECKOUT / "sandbox" / "locks" / "containerd-2.txt"  # Debian 13 has 1.7
-DEFAULT_OVN = "25.03"  # as in the Dockerfile
+DEFAULT_OVN = "25.03-host-26.03"  # as in the Dockerfile
 # Images have no file times, by which Debian's bytecode is found stale: each process would compile the standard library anew.
 BYTECODE = "! command -v python3 || python3 -E -m compileall -qf --invalidation-mode unchecked-hash /usr/lib/python3*"
 

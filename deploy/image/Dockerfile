@@ -9,7 +9,7 @@ ARG BASE=docker.io/library/debian:trixie-slim
 
 FROM ${BASE} AS base
 # The name of a list in deploy/image/ovn, which pins the packages of OVN and Open vSwitch.
-ARG OVN=25.03
+ARG OVN=25.03-host-26.03
 COPY deploy/image/packages.txt deploy/image/fetch-ovn.sh /usr/share/ovnloom/
 COPY deploy/image/ovn/ /usr/share/ovnloom/ovn/
 # The sandbox's base has all packages, and the list that it was made from.

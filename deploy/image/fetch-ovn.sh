@@ -3,6 +3,7 @@
 #
 # A line of LIST has a checksum and a package: a URL, a file beside LIST, or a path in Debian's pool. The last is looked for on each MIRROR,
 # and then in the archive of the line "archive URL", which keeps what Debian has replaced. Downloads use apt's proxies and trust.
+# The line "unpin PACKAGE" lets that package install beside another version of ovn-common.
 set -eu
 list=$1 architecture=$2 folder=$3
 shift 3
@@ -35,3 +36,12 @@ END
   exit 1
 done
 ls "$folder"/*.deb >/dev/null 2>&1 || { echo "$list has no package for $architecture" >&2 && exit 1; }
+
+for name in $(echo "$lines" | sed -n 's/^unpin  *//p'); do
+  for package in "$folder/$name"_*.deb; do
+    dpkg-deb --raw-extract "$package" "$folder/unpinned"
+    sed -i '/^Depends:/s/ovn-common ([^)]*)/ovn-common/' "$folder/unpinned/DEBIAN/control"
+    dpkg-deb --root-owner-group -Znone --build "$folder/unpinned" "$package" >/dev/null
+    rm -r "$folder/unpinned"
+  done
+done

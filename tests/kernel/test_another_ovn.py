@@ -34,7 +34,8 @@ def check_that_changes_arrive(masters: Masters, client: SwitchNode) -> None:
 
 @pytest.mark.parametrize("members", [1, 3])
 def test_pods_lose_nothing(tmp_path: Path, members: int) -> None:
-    assert ovn_packages().stem != EARLIER, "set OVNLOOM_OVN=26.03"
+    assert ovn_packages().stem != EARLIER, "OVNLOOM_OVN has to name newer packages"
+    has_newer_northd = not ovn_packages().stem.startswith(EARLIER)
     subprocess.run(["modprobe", "-a", "openvswitch", "geneve"], check=True)
     earlier = earlier_product_root().path(default_cache())
     with small_cluster(product_root(), "system", tmp_path, members, earlier) as (masters, server, client):
@@ -42,19 +43,21 @@ def test_pods_lose_nothing(tmp_path: Path, members: int) -> None:
 
         with traffic(client) as lost:
             masters.replace_all(earlier=False)
-            wait_for(lambda: not northd_version(masters).startswith(EARLIER))
+            wait_for(lambda: northd_version(masters).startswith(EARLIER) != has_newer_northd)
             for node in (client, server):
                 old = node.owner
                 node.start().wait_started()
                 old.end()
-        assert lost.pings == 0 and schemas(masters) != earlier_schemas
+        assert lost.pings == 0
+        assert (schemas(masters) != earlier_schemas) == has_newer_northd
         check_that_changes_arrive(masters, client)
 
         with traffic(client) as lost:
             newer = client.owner
             too_early = client.start(earlier=True)  # Helm replaces all parts at once
             newer.wait_logged("it gets the switch when ovn-northd is no newer")
-            assert newer.runs_all()
+            if has_newer_northd:
+                assert newer.runs_all()
             masters.replace_all(earlier=True)
             too_early.wait_started()
             assert northd_version(masters).startswith(EARLIER)

@@ -15,6 +15,7 @@ CALLS = """
 TLS=()
 remotes() { echo unix:/nowhere; }
 sleep() { :; }
+ovn-controller() { echo "ovn-controller $CONTROLLER"; }
 vsctl() { echo "$*"; }
 ovn-sbctl() { echo "${*: -1}"; }
 . "$SCRIPTS/match.sh"
@@ -22,13 +23,28 @@ match_when_equal $$
 """
 
 
-def test_its_own_version_is_asked_for_again(tmp_path: Path) -> None:
+def calls(tmp_path: Path, controller: str) -> list[str]:
     program = tmp_path / "ovn-northd"
     program.write_text(NORTHD)
     program.chmod(0o755)
-    words = {"PATH": f"{tmp_path}:{os.environ['PATH']}", "TRIED": str(tmp_path / "tried"), "SCRIPTS": str(SCRIPTS)}
+    words = {
+        "PATH": f"{tmp_path}:{os.environ['PATH']}",
+        "TRIED": str(tmp_path / "tried"),
+        "SCRIPTS": str(SCRIPTS),
+        "CONTROLLER": controller,
+    }
     done = subprocess.run(["bash", "-uc", CALLS], env=words, capture_output=True, text=True, timeout=30, check=False)
-    assert done.stdout.splitlines() == [
+    assert not done.returncode, done.stderr
+    return done.stdout.splitlines()
+
+
+def test_its_own_version_is_asked_for_again(tmp_path: Path) -> None:
+    assert calls(tmp_path, "25.03.0") == [
         "options:northd_internal_version=25.03.0-20.41.0-78.8",
         "set Open_vSwitch . external_ids:ovn-match-northd-version=true",
-    ], done.stderr
+    ]
+
+
+def test_a_newer_controller_than_the_images_northd_accepts_any(tmp_path: Path) -> None:
+    """It would stop at once, and for good."""
+    assert not calls(tmp_path, "26.03.1")

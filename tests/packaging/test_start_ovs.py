@@ -282,7 +282,9 @@ def test_flows_are_kept_from_a_newer_northd_once_there_are_some(registered: Node
     def northd(words: str) -> None:
         registered.box.run("ovs-appctl", "-t", "/tmp/run/ovn-northd.ctl", words)
 
-    wait_for(asked_for)
+    controller, own_northd = (registered.box.run(program, "--version").split()[1] for program in ("ovn-controller", "ovn-northd"))
+    can_agree = controller == own_northd  # otherwise it is never asked for
+    wait_for(lambda: asked_for() == can_agree)
     northd("pause")
     sbctl = ("ovn-sbctl", "--db=tcp:127.0.0.1:6642")
     registered.box.run(*sbctl, "set", "SB_Global", ".", "options:northd_internal_version=other")
@@ -293,7 +295,7 @@ def test_flows_are_kept_from_a_newer_northd_once_there_are_some(registered: Node
     wait_for(lambda: registered.box.run("ovs-ofctl", "-O", "OpenFlow15", "dump-flows", "br-int").count("table=") > 10)
     assert not asked_for()
     northd("resume")
-    wait_for(asked_for)
+    wait_for(lambda: asked_for() == can_agree)
 
 
 # What kube-ovn-cni does when eth0 is to lead to the network office, but for the way there (tests/agent/test_uplinks.py).

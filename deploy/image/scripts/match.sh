@@ -27,6 +27,7 @@ match_when_equal() { # match_when_equal PID: returns when northd has this image'
     kill -0 "$1" 2>/dev/null || return 0
     sleep 2
   done
+  [[ $own == "$(ovn_series)".* ]] || return 0 # the image's northd is older than its ovn-controller, so they never agree
   until ovn-sbctl "${TLS[@]}" --no-leader-only --db="$(southbound)" wait-until SB_Global . options:northd_internal_version="$own" 2>/dev/null; do
     kill -0 "$1" 2>/dev/null || return 0
     sleep $((delay < 30 ? (delay *= 2) : delay)) # the database cannot be reached

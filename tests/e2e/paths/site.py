@@ -17,7 +17,6 @@ from ovnloom.sandbox.plan import GATEWAY, OUTSIDE, VLANS, in_vlan, in_vlan6
 from ovnloom.sandbox.ready import TooLate
 from tests.e2e.cluster import Cluster, Json, pod_of
 from tests.e2e.interfaces import hot_plug
-from tests.e2e.paths.neighbours import Neighbours
 from tests.e2e.paths.network import (
     CLOSED_PORT,
     DEFAULT_VPC,
@@ -59,7 +58,6 @@ class Site:
         self._macs: dict[str, str] = {}
         self._join: dict[str, list[str]] = {}
         self._warnings: dict[str, str] = {}
-        self.neighbours = Neighbours(cluster)
         self.probes: Probes
 
     # who takes part
@@ -141,7 +139,6 @@ class Site:
         all_at_once(self.cluster.create, objects)
 
     def settle(self) -> None:
-        self.neighbours.keep()
         self.cluster.settle(NAMESPACE)
 
     def leaks(self) -> list[str]:

@@ -34,7 +34,6 @@ def judge(site: Site, cases: Sequence[Case]) -> tuple[Faults, list[Outcome]]:
 
 def ask(site: Site, cases: Sequence[Case], patience: Patience = HAS_TO_PASS, *, one_by_one: bool = False) -> list[Outcome]:
     """Sends each request once. *patience* is for those that are expected to pass."""
-    site.neighbours.keep()
     requests = [(case.request, patience if case.passes else HAS_TO_FAIL) for case in cases]
     return site.probes.ask(requests, one_by_one=one_by_one)
 

@@ -1,4 +1,4 @@
-"""A router keeps the MAC bindings of next hops that are in use. With OVN 25.03.0, it shows the limitation ipv6-next-hop-expiry."""
+"""A router keeps the MAC bindings of next hops that are in use. ovn-controller 25.03.0 lets those of IPv6 expire."""
 
 from __future__ import annotations
 

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import re
 import socket
 from collections.abc import Iterator
 from contextlib import contextmanager, suppress
@@ -120,3 +121,30 @@ async def test_a_port_group_that_is_deleted_and_created_again_keeps_its_ports(ov
             await asyncio.to_thread(wait, lambda: members() == "web", "the southbound port group")
     finally:
         repairs.cancel()
+
+
+def balanced_vips(ovn: Ovn, switch: str) -> set[str]:
+    return set(re.findall(r"ls_in_lb .*ip4.dst == ([\d.]+)", ovn.sbctl("lflow-list", switch)))
+
+
+def test_load_balancers_stay_in_their_vpc_when_another_one_moves(ovn: Ovn) -> None:
+    """With ovn-northd 26.03 it shows the limitation northd-26-03, because of which the image has that of 25.03."""
+    ovn.northd()
+    ovn.nbctl("--wait=sb", "sync")
+    groups = {vpc: ovn.nbctl("create", "Load_Balancer_Group", f"name={vpc}").strip() for vpc in "ab"}
+    for switch in ("a1", "a2", "b1", "b2"):
+        ovn.nbctl("ls-add", switch, "--", "set", "Logical_Switch", switch, f"load_balancer_group={groups[switch[0]]}")
+    moving, *staying = vips = [f"10.96.0.{number}" for number in range(1, 6)]
+    uuids = {}
+    for vip in vips:
+        create = f'--id=@new create Load_Balancer name={vip} protocol=tcp vips={{"{vip}:80"="10.1.0.1:80"}}'
+        add = f"add Load_Balancer_Group {groups['a']} load_balancer @new"
+        uuids[vip] = ovn.nbctl(*f"--wait=sb -- {create} -- {add}".split()).strip()
+
+    remove = f"remove Load_Balancer_Group {groups['a']} load_balancer {uuids[moving]}"
+    add = f"add Load_Balancer_Group {groups['b']} load_balancer {uuids[moving]}"
+    ovn.nbctl(*f"--wait=sb -- {remove} -- {add}".split())
+
+    is_right = balanced_vips(ovn, "a1") == set(staying) and balanced_vips(ovn, "b1") == {moving}
+    has_the_fault = "26.03" in ovn.run("ovn-northd", "--version")
+    assert is_right != has_the_fault
