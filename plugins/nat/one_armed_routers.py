@@ -45,11 +45,17 @@ class RouterDriver(NodeDriver):
         self._running: dict[OneArmedRouter, _Running] = {}
         self._answers_bfd = True
         self._retry: asyncio.TimerHandle | None = None
-        context.switch.changes.listen(self._check_links)
+        self._removed: set[str] = set()  # host ends whose ports may still be on the switch
+        context.switch.watch(self._seen, context.recheck)
 
-    def _check_links(self) -> None:
-        if not all(running.namespace.has_link for running in self._running.values()):
-            self.context.recheck()
+    def _seen(self) -> object:
+        on_switch = self.context.switch.interfaces
+        running = [(one.host_end, one.host_end in on_switch, one.namespace.has_link) for one in self._running.values()]
+        return running, {name: name in on_switch for name in self._removed}
+
+    def _ports_are_current(self) -> bool:
+        on_switch = self.context.switch.interfaces.keys()
+        return on_switch.isdisjoint(self._removed) and all(running.host_end in on_switch for running in self._running.values())
 
     def node_state(self) -> Iterable[HostState]:
         for router, running in self._running.items():
@@ -60,7 +66,9 @@ class RouterDriver(NodeDriver):
         routers = wanted.of(OneArmedRouter)
         for router, running in list(self._running.items()):
             if router not in routers or not running.namespace.has_link:
-                await self._running.pop(router).namespace.remove()
+                del self._running[router]
+                self._removed.add(running.host_end)
+                await running.namespace.remove()
         errors = {}
         for router in routers:
             try:
@@ -71,7 +79,9 @@ class RouterDriver(NodeDriver):
                 log.warning("router.not_started", port=router.port, reason=str(error))
                 errors[router.port] = str(error)
                 self._retry_later()
-        self._report(errors)
+        if self._ports_are_current():  # otherwise the change of the switch brings another pass
+            self._removed.clear()
+            self._report(errors)
 
     def _retry_later(self) -> None:
         if self._retry:

@@ -200,7 +200,7 @@ async def test_the_way_out_is_where_the_annotation_says(bed: Bed, netns: str) ->
 async def test_an_interface_whose_address_comes_from_outside(bed: Bed, netns: str) -> None:
     """Its Subnet has no ``cidrBlock``. The pod's ``eth0`` cannot be so."""
     bed.subnet("blue", "", provider=BLUE, vlan="office")
-    bed.agent.context.uplinks["net1"] = UplinkReport("eth1", 1450)
+    bed.agent.context.uplinks = {"net1": UplinkReport("eth1", 1450)}
     bare = BLUE_ANNOTATIONS | {"ip_address": "", "cidr": "", "gateway": "", "provider_network": "net1"}
     bed.pod(further={BLUE: bare})
     assert (await bed.add(netns)).status == 200

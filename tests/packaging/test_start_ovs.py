@@ -12,7 +12,8 @@ from pathlib import Path
 import jeepney
 import pytest
 
-from ovnloom.agent import uplink
+from ovnloom.plugins.underlay import uplink
+from ovnloom.sdk import netlink
 from ovnloom.sdk.internal import kernel
 from tests.packaging.box import PATIENCE, Box, wait_for
 
@@ -319,6 +320,7 @@ def take_nic(node: Node) -> None:
     """``eth0`` is in the bridge of a physical network, which has its address."""
     for package in (uplink, kernel, jeepney):
         shutil.copytree(package.__path__[0], node.box.path(f"/tmp/src/{package.__name__.replace('.', '/')}"))
+    shutil.copy(netlink.__file__, node.box.path("/tmp/src/ovnloom/sdk"))
     ids = ("datapath_type=netdev", "external_ids:ovnloom-network=office", "external_ids:vendor=kube-ovn")
     node.vsctl("add-br", "br-office", "--", "set", "Bridge", "br-office", *ids, "--", "add-port", "br-office", "eth0")
     node.box.run("python3", "-c", TAKE, **SOURCES)

@@ -31,7 +31,7 @@ async def test_a_mirror_and_dhcp_on_a_vlan(site: Site, tmp_path: Path) -> None:
     live, host = site.live, site.hosts[GATEWAY]
     live.bed.node.vsctl("set", "Port", "up0", "tag=10")  # the host is in this VLAN
     sh("ip", "link", "set", "br-net1", "up")  # as after a takeover
-    live.bed.agent.context.uplinks["net1"] = UplinkReport("up0", 1500)
+    live.bed.agent.context.uplinks = {"net1": UplinkReport("up0", 1500)}
     await live.apply(vlan("outside", 10), manifest("Subnet", "bare", vlan="outside", provider=WIRE), network("wire", namespace="d"))
     annotations = {
         "ovn.kubernetes.io/logical_switch": "external",
