@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import argparse
 import ipaddress
+import json
 import subprocess
 import sys
 import time
@@ -393,6 +394,11 @@ def crd_spec(group: str, version: str, kind: str, plural: str, scope: str) -> Js
     meta = {"name": f"{plural}.{group}", "annotations": {"api-approved.kubernetes.io": "unapproved, a test's own"}}
     spec = {"group": group, "scope": scope, "names": {"kind": kind, "plural": plural, "singular": kind.lower()}, "versions": [served]}
     return {"apiVersion": "apiextensions.k8s.io/v1", "kind": "CustomResourceDefinition", "metadata": meta, "spec": spec}
+
+
+def yaml_stream(objects: Iterable[Json]) -> str:
+    """Begins with a separator, because kubectl 1.30 would otherwise read it as one JSON document."""
+    return "".join(f"---\n{json.dumps(obj)}\n" for obj in objects)
 
 
 def namespace_spec(name: str) -> Json:

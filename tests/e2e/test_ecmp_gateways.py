@@ -2,13 +2,11 @@
 
 from __future__ import annotations
 
-import json
-
 from ovnloom.core.kube.names import ANNOTATION
 from ovnloom.plugins.nat.model import NODE_GATEWAY_LABEL
 from ovnloom.sandbox import datacentre
 from ovnloom.sandbox.command import run
-from tests.e2e.cluster import AGNHOST, Cluster, namespace_spec, ping, pod_spec, subnet_spec
+from tests.e2e.cluster import AGNHOST, Cluster, namespace_spec, ping, pod_spec, subnet_spec, yaml_stream
 from tests.e2e.test_outside import GATEWAY, HOST, custom
 from tests.thorough import on_demand
 
@@ -62,7 +60,7 @@ def test_each_gateway_can_carry_all_traffic(cluster: Cluster) -> None:
             works_with(*NODES)
     finally:
         for objects in (RULES, NETWORK):
-            cluster.kubectl("delete", "--ignore-not-found", "-f", "-", stdin="\n---\n".join(map(json.dumps, objects)))
+            cluster.kubectl("delete", "--ignore-not-found", "-f", "-", stdin=yaml_stream(objects))
         cluster.kubectl("label", "node", "node1", f"{ANNOTATION}external-gw-")
     cluster.eventually(lambda: labels() == {"false"}, "the label false on the former gateways")
     cluster.kubectl("label", "node", *NODES, f"{NODE_GATEWAY_LABEL}-")

@@ -7,7 +7,7 @@ from collections.abc import Iterator
 
 import pytest
 
-from tests.e2e.cluster import AGNHOST, PORT, Cluster, Json, Pod, namespace_spec, pod_spec, subnet_spec
+from tests.e2e.cluster import AGNHOST, PORT, Cluster, Json, Pod, namespace_spec, pod_spec, subnet_spec, yaml_stream
 from tests.thorough import on_demand
 
 NAME, PODS, WIRE, SYSTEM = "e2e-nat", "e2e-nat-pods", "e2e-nat-wire", "kube-system"
@@ -75,7 +75,7 @@ def db(cluster: Cluster) -> Iterator[Pod]:
         wait_until_ready(cluster)
         yield started
     finally:
-        cluster.kubectl("delete", "--ignore-not-found", "-f", "-", stdin="\n---\n".join(map(json.dumps, (*gateway, *objects))))
+        cluster.kubectl("delete", "--ignore-not-found", "-f", "-", stdin=yaml_stream((*gateway, *objects)))
 
 
 def check_rules(cluster: Cluster, db: Pod, family: str) -> None:

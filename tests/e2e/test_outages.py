@@ -19,7 +19,7 @@ from ovnloom.core.kube.names import ANNOTATION
 from ovnloom.sandbox import datacentre, install
 from ovnloom.sandbox.command import run
 from ovnloom.sdk.names import ALLOW_ANY_SENDER
-from tests.e2e.cluster import SYSTEM, TOOLS, Client, Cluster, Json, Pod, curl, namespace_spec, pod_spec, subnet_spec
+from tests.e2e.cluster import SYSTEM, TOOLS, Client, Cluster, Json, Pod, curl, namespace_spec, pod_spec, subnet_spec, yaml_stream
 from tests.e2e.power import power_off, power_on
 from tests.e2e.stream import Stream
 from tests.e2e.test_restart import PROBE, replace_pods
@@ -160,7 +160,7 @@ def networks_and_gateways(families: tuple[str, ...]) -> tuple[list[Json], list[J
 
 
 def delete(cluster: Cluster, objects: list[Json]) -> None:
-    cluster.kubectl("delete", "--ignore-not-found", "-f", "-", stdin="\n---\n".join(map(json.dumps, objects)))
+    cluster.kubectl("delete", "--ignore-not-found", "-f", "-", stdin=yaml_stream(objects))
 
 
 @pytest.fixture(scope="module")

@@ -12,7 +12,7 @@ import pytest
 from ovnloom.core.kube.names import ANNOTATION
 from ovnloom.sandbox import datacentre
 from ovnloom.sandbox.command import run
-from tests.e2e.cluster import AGNHOST, PORT, Cluster, Json, curl, namespace_spec, pod_spec, subnet_spec
+from tests.e2e.cluster import AGNHOST, PORT, Cluster, Json, curl, namespace_spec, pod_spec, subnet_spec, yaml_stream
 from tests.e2e.power import set_cable
 
 pytestmark = pytest.mark.on_demand  # tests/e2e/paths has these rules, and tests/functional/vpc a failover
@@ -64,7 +64,7 @@ def outside(cluster: Cluster) -> Iterator[Cluster]:
         yield cluster
     finally:
         for objects in (RULES, NETWORK):
-            cluster.kubectl("delete", "--ignore-not-found", "-f", "-", stdin="\n---\n".join(map(json.dumps, objects)))
+            cluster.kubectl("delete", "--ignore-not-found", "-f", "-", stdin=yaml_stream(objects))
         cluster.kubectl("label", "node", "--all", f"{ANNOTATION}external-gw-")
 
 

@@ -25,6 +25,8 @@ def zones(cluster: Cluster) -> Iterator[tuple[str, ...]]:
 
 
 def test_each_zone_answers_its_own_pods(cluster: Cluster, namespace: str, zones: tuple[str, ...]) -> None:
+    if not cluster.plan.options.has_kubernetes(31):
+        pytest.skip("before Kubernetes 1.31, trafficDistribution needs a feature gate")
     servers = [pod_spec(namespace, f"web-{node}", node=node, image=AGNHOST) for node in zones]
     for server in servers:
         server["metadata"]["labels"]["app"] = "web"

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import json
 import re
 import sys
 from collections.abc import Iterator, Sequence
@@ -17,7 +16,7 @@ from ovnloom.sandbox.paths import CHECKOUT
 from ovnloom.sandbox.plan import GATEWAY, OUTSIDE
 from ovnloom.sdk.names import LOGICAL_SWITCH
 from tests.conventions import repository
-from tests.e2e.cluster import AGNHOST, PORT, TOOLS, Cluster, Pod, curl, namespace_spec, pod_spec, subnet_spec
+from tests.e2e.cluster import AGNHOST, PORT, TOOLS, Cluster, Pod, curl, namespace_spec, pod_spec, subnet_spec, yaml_stream
 from tests.e2e.host_firewall import firewall_that_drops
 from tests.e2e.stream import Stream
 
@@ -99,7 +98,7 @@ def scene(cluster: Cluster, nics: dict[str, str], newcomer: list[str]) -> Iterat
 def remove(cluster: Cluster) -> None:
     """All of it at once: what is in use stays until it is not."""
     own = (namespace_spec(NAMESPACE), subnet_spec(SUBNET, ""), VLAN_20)
-    text = "\n---\n".join([*map(json.dumps, own), *repository.blocks(EXAMPLE, "yaml")[:1]])
+    text = yaml_stream(own) + "---\n" + repository.blocks(EXAMPLE, "yaml")[0]
     cluster.kubectl("delete", "--ignore-not-found", "--now", "-f", "-", stdin=text)
 
 

@@ -8,7 +8,7 @@ from collections.abc import Iterator
 import pytest
 
 from ovnloom.sdk.names import EXTERNAL_SUBNET, LOAD_BALANCER_CLASS
-from tests.e2e.cluster import AGNHOST, PORT, SYSTEM, Cluster, Json, Pod, namespace_spec, pod_spec, subnet_spec
+from tests.e2e.cluster import AGNHOST, PORT, SYSTEM, Cluster, Json, Pod, namespace_spec, pod_spec, subnet_spec, yaml_stream
 
 NAME, OUTSIDE, HOST = "e2e-offers", "e2e-offers-outside", "172.28.10.253"
 SERVER = f"vpc-dns-{NAME}"
@@ -54,7 +54,7 @@ def web(cluster: Cluster) -> Iterator[Pod]:
         yield pod
     finally:
         cluster.delete("configmap", "vpc-dns-config", namespace=SYSTEM)
-        cluster.kubectl("delete", "--ignore-not-found", "-f", "-", stdin="\n---\n".join(map(json.dumps, OBJECTS)))
+        cluster.kubectl("delete", "--ignore-not-found", "-f", "-", stdin=yaml_stream(OBJECTS))
         cluster.kubectl("label", "node", "node3", f"{GATEWAY_LABEL}-")
 
 
