@@ -79,7 +79,14 @@ PARTS = (
     Part("kernel-ovn-upgrade-26.03", OVN_UPGRADE, how="guest", builds=OVN_26_03),
     Part("kernel-26.03", kernel_tests.TESTS, how="guest", variables=DEFAULT_TESTS, builds=OVN_26_03),
     Part("servers-26.03", folders("functional", "agent"), how="side by side", variables=DEFAULT_TESTS, builds=OVN_26_03),
-    Part("kubernetes-1.30", folders("e2e"), how="cluster phases", cluster=Options(kubernetes="1.30.3"), variables=DEFAULT_TESTS),
+    Part(
+        "kubernetes-1.30",
+        folders("e2e"),
+        without=files("e2e", "topology"),
+        how="cluster phases",
+        cluster=Options(kubernetes="1.30.3"),
+        variables=DEFAULT_TESTS,
+    ),
     Part(
         "kubernetes-1.36",
         folders("e2e"),
