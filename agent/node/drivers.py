@@ -162,7 +162,8 @@ class Drivers:
             own = tuple(value for value in values if isinstance(value, runner.driver.applies))
             runner.want(Wanted(own, unchanged_ports, is_complete))
         self._unapplied = []
-        for kind in {type(value) for value in values}:
+        kinds = {type(value) for value in values}
+        for kind in kinds:
             if not self._runner_of(kind):
                 self._unapplied.append(f"no node driver applies {kind.__name__}: name one in the entry point group {GROUP}")
 

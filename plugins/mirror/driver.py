@@ -38,13 +38,11 @@ class MirrorDriver(NodeDriver):
 
 def _mirrors(wanted: Mapping[tuple[str, str], OvsMirror], kept: Collection[str], switch: ovs.Switch) -> Iterator[list[ovs.Operation]]:
     unchanged = {port.uuid for name, port in switch.ports.items() if name in kept}
-    held = {
-        (bridge.name, mirror.name): mirror
-        for bridge in switch.bridges.values()
-        for uuid in bridge.mirrors
-        if (mirror := switch.mirrors.get(uuid))
-    }
-    rows = {(value.bridge, row.name): row for value in wanted.values() for row in _mirror_rows(value, unchanged, held, switch)}
+    held = _held_mirrors(switch)
+    rows = {}
+    for value in wanted.values():
+        for row in _mirror_rows(value, unchanged, held, switch):
+            rows[value.bridge, row.name] = row
     for (bridge, name), row in rows.items():
         old = held.get((bridge, name))
         if old is None or row != replace(old, uuid="", external_ids={}):
@@ -54,6 +52,16 @@ def _mirrors(wanted: Mapping[tuple[str, str], OvsMirror], kept: Collection[str],
         if key not in rows and (mirror.every_port or selected) and mirror.external_ids.get("vendor") == VENDOR and not unchanged & selected:
             # the row stays: if it were deleted, ovs-vswitchd would go on mirroring present connections
             yield [{"op": "update", "table": "Mirror", "where": ovs.where_uuid(mirror.uuid), "row": _selection(ovs.Mirror(""))}]
+
+
+def _held_mirrors(switch: ovs.Switch) -> dict[tuple[str, str], ovs.Mirror]:
+    """Returns the switch's mirrors by bridge and name."""
+    held = {}
+    for bridge in switch.bridges.values():
+        for uuid in bridge.mirrors:
+            if mirror := switch.mirrors.get(uuid):
+                held[bridge.name, mirror.name] = mirror
+    return held
 
 
 def _mirror_rows(
@@ -68,11 +76,10 @@ def _mirror_rows(
     received, sent, output = value.name, f"{value.name}-sent", switch.ports[value.output].uuid
     if value.every_port:
         return [ovs.Mirror("", received, every_port=True, output=output, filter=_FIRST_PASS)]
-    old = [mirror for name in (received, sent) if (mirror := held.get((value.bridge, name)))]
-    ports = frozenset(
-        {switch.ports[name].uuid for name in value.ports if name in switch.ports}
-        | {port for mirror in old for port in mirror.sources | mirror.destinations if port in unchanged}
-    )
+    ports = frozenset(switch.ports[name].uuid for name in value.ports if name in switch.ports)
+    for name in (received, sent):
+        if old := held.get((value.bridge, name)):
+            ports |= (old.sources | old.destinations).intersection(unchanged)
     return [
         ovs.Mirror("", received, destinations=ports, output=output),
         ovs.Mirror("", sent, sources=ports, output=output, filter=_FIRST_PASS),

@@ -121,7 +121,9 @@ def _state(router: OneArmedRouter, *, answers_bfd: bool) -> Iterator[PodNetworkS
         settings = {"accept_local": "1", "rp_filter": "0", "send_redirects": "0"}
         yield from (Sysctl(f"net/ipv4/conf/{link}/{name}", value) for name, value in settings.items())
     rules = []
-    for address in (text.partition("/")[0] for text in router.addresses if answers_bfd):
+    answering = router.addresses if answers_bfd else ()
+    for with_prefix in answering:
+        address = with_prefix.partition("/")[0]
         ip, hop_limit = ("ip6", "hoplimit") if ":" in address else ("ip", "ttl")
         # only from neighbours (RFC 5881, section 5), so no answer is answered again
         rules.append(f"{ip} daddr {address} {ip} {hop_limit} 255 udp dport 3784 {reflect_bfd(address)} accept")
