@@ -362,3 +362,27 @@ def test_the_nic_of_a_physical_network_serves_the_node_if_the_configuration_is_l
     node.start(**SOURCES)
     node.wait_running()
     assert node.addresses("eth0") == ["192.0.2.1/24"] and "default via 192.0.2.254 dev eth0" in node.box.shell("ip route")
+
+
+SERVE_NEW_CLUSTER = """set -e
+[ ! -e /tmp/sb.pid ] || /mnt/events.py end "$(cat /tmp/sb.pid)"
+rm -f /tmp/sb.db
+ovsdb-tool create-cluster /tmp/sb.db /usr/share/ovn/ovn-sb.ovsschema unix:/tmp/raft.sock
+ovsdb-server --detach --pidfile=/tmp/sb.pid --unixctl=/tmp/sb.ctl --remote=ptcp:6642:127.0.0.1 /tmp/sb.db
+for change in $(seq $CHANGES); do ovn-sbctl --db=tcp:127.0.0.1:6642 set SB_Global . external_ids:change=$change; done
+"""
+
+
+def test_a_node_joins_a_raft_cluster_that_was_created_anew(node: Node) -> None:
+    """Its log is shorter than the former one's. That happens in a recovery, and in a rollback to Kube-OVN with one master."""
+
+    def is_registered() -> bool:
+        node.box.succeeds("curl", "-s", "http://127.0.0.1:10668/ready")  # as the kubelet does
+        return "n1" in node.box.run("ovn-sbctl", "--db=tcp:127.0.0.1:6642", "--bare", "--columns=hostname", "list", "Chassis")
+
+    node.box.shell(SERVE_NEW_CLUSTER, CHANGES="20")
+    node.start(PROBE_PORT="10668", NON_PRIMARY_CNI="true")
+    wait_for(is_registered)
+    node.box.shell(SERVE_NEW_CLUSTER, CHANGES="1")
+    wait_for(is_registered)
+    assert "has stale data" in node.log.read_text()

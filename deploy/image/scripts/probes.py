@@ -5,7 +5,8 @@
     probes.py switch|central|interconnect serve PORT    answers the kubelet at http://127.0.0.1:PORT/ready and /live
     probes.py switch started                            blocks until this very Pod runs the node's switch and is ready
 
-Each check for liveness also rotates the daemons' log files. That for the readiness of ovn-central also moves clients off a failed member.
+Each check for liveness also rotates the daemons' log files. That for the readiness of ovn-central also moves clients off a failed member,
+and that of ovs-ovn helps ovn-controller to a new Raft cluster.
 """
 
 from __future__ import annotations
@@ -31,6 +32,7 @@ MAX_LOG = 25 << 20  # bytes; one older file is kept
 NORTHD_STARTS = 3  # seconds in which a new ovn-northd connects
 FOLLOWERS: set[str] = set()  # those that this member heard at the last probe, if it leads the southbound database
 IN_CLUSTER = "," in os.environ.get("NODE_IPS", "")
+LONGEST_FAILOVER = 15  # seconds in which a client finds another member of the same Raft cluster
 MIN_ROOM = 1 << 20  # bytes
 MAX_HANDOVER = 600  # seconds
 STARTED_TIMEOUT = 50  # seconds, less than the startup probe's, so that its Event has a reason
@@ -85,11 +87,34 @@ def switch_live() -> None:
     rotate({**logs, "ovn/ovn-controller": control_of(OVN, "ovn-controller")})
 
 
+class Outage:
+    """Lets ovn-controller accept a southbound database whose Raft cluster has been created anew, as in a recovery.
+
+    It would take every member for stale until the new log is as long as the old one was.
+    """
+
+    def __init__(self) -> None:
+        self.began: float | None = None
+
+    def check(self, control: str) -> None:
+        if not str(call(control, "connection-status")).startswith("not connected"):
+            self.began = None
+        elif self.began is None:
+            self.began = time.monotonic()
+        elif time.monotonic() - self.began > LONGEST_FAILOVER:
+            call(control, "sb-cluster-state-reset")
+            self.began = None
+
+
+OUTAGE = Outage()
+
+
 def switch_ready() -> None:
     """ovn-controller answers, and has given this switch its flows. The southbound database is not asked: without it the flows go on.
     But a switch that never got any does not become ready, so that an update ends at the first node where something is wrong."""
     require_answer("ovs-vswitchd", control_of(OVS, "ovs-vswitchd"))
     require_answer("ovn-controller", control_of(OVN, "ovn-controller"))
+    OUTAGE.check(control_of(OVN, "ovn-controller"))
     try:
         with closing(Bridge(TIMEOUT)) as bridge:
             waiting = bridge.flows(MARKER_TABLE)
