@@ -19,7 +19,9 @@ OPERATIONS = Histogram(
 ADDRESS = Counter("cni_wait_address_seconds", "Time that pods waited for the controller to give them an address.", ["node_name"])
 ROUTE = Counter("cni_wait_route_seconds", "Time that pods with an address waited for their port in OVN.", ["node_name"])
 FLOWS = Counter("cni_wait_connectivity_seconds", "Time that pods waited for their flows.", ["node_name"])
-OVN_UNSUPPORTED = Gauge("ovnloom_ovn_unsupported", "1 if the node runs a version of OVN whose pipeline the agent does not know.")
+OVN_UNSUPPORTED = Gauge(
+    "ovnloom_ovn_unsupported", "1 if the node runs a version of OVN that is unknown to the agent, or known to lose traffic."
+)
 
 
 class CniMetrics:

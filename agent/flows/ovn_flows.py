@@ -33,11 +33,13 @@ class OvnFlows:
 
     @property
     def warning(self) -> str:
-        """Empty unless OVN is known to be unsupported."""
+        """Empty unless OVN is known to be unsupported or faulty."""
         layout = self.watch.current
-        if not isinstance(layout, Unsupported):
-            return ""
-        return f"{layout.reason}. Pods have their network, but these are off: {_TURNED_OFF}. Use an image with a supported OVN"
+        if isinstance(layout, Unsupported):
+            return f"{layout.reason}. Pods have their network, but these are off: {_TURNED_OFF}. Use an image with a supported OVN"
+        if layout and layout.northd.northd_fault:
+            return f"ovn-northd {layout.northd.series} {layout.northd.northd_fault}. Use ovnloom's default image"
+        return ""
 
     async def run(self) -> None:
         """Runs until cancelled."""
@@ -46,7 +48,7 @@ class OvnFlows:
             tasks.create_task(self.watch.keep(self._serve))
 
     async def _serve(self, layout: Pipeline | Unsupported) -> None:
-        OVN_UNSUPPORTED.set(isinstance(layout, Unsupported))
+        OVN_UNSUPPORTED.set(bool(self.warning))
         writes = count()
         keeper = FlowKeeper(self._switch, "additions to OVN", lambda: self._messages(layout, is_first=next(writes) == 0))
         async with asyncio.TaskGroup() as tasks:

@@ -31,6 +31,7 @@ class Release:
 
     *vip_register* is where the flow of a VIP matches the protocol (bits 16 to 23) and the port; empty: in the packet.
     *external_arp* is the bit of ``STAGE_BITS`` for ARP requests from a physical network, if some patch releases drop those.
+    *northd_fault* tells users of a fault of its ovn-northd that loses traffic, and that ovnloom cannot avoid.
     """
 
     series: str
@@ -39,6 +40,7 @@ class Release:
     stages: Mapping[str, int] = field(hash=False)
     vip_register: str = ""
     external_arp: int = 0
+    northd_fault: str = ""
 
 
 _25_03_0 = Release(
@@ -121,6 +123,7 @@ _26_03_0 = Release(
     },
     vip_register="reg1",
     external_arp=1 << 22,
+    northd_fault="may apply the load balancers of one Vpc in another Vpc (northd-26-03 in docs/limitations.md)",
 )
 RELEASES = (_25_03_0, _25_03_1, _26_03_0)  # oldest first
 LOSE_PORT_GROUPS = ("26.03.0", "26.03.1")  # central/port_groups.py

@@ -88,7 +88,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "the node of {{ $labels.instance }} runs an OVN that ovnloom does not support"
-          description: Pods have their network, but some features are off. The Node's condition NetworkUnavailable names them.
+          description: Pods have their network, but some features are off or unreliable. The Node's condition NetworkUnavailable names them.
       - alert: OvnloomCertificateExpires
         expr: >-
           ovnloom_certificate_expires_timestamp_seconds - time() < 90 * 86400

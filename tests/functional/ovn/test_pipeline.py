@@ -74,7 +74,12 @@ async def test_with_an_unknown_version_pods_talk_and_the_agent_has_no_flows_ther
         site = Site(live, stack)
         await live.apply(pod("client", "d", "node1"), pod("web", "d", "node1"))
         await site.serve("web")
-        assert our_cookies(live) == OUR_COOKIES and not flows.warning
+        usual_warning = flows.warning
+        assert our_cookies(live) == OUR_COOKIES
+        if "26.03" in node.run("ovn-northd", "--version"):
+            assert "northd-26-03" in bed.agent._warnings()["UnsupportedOvnVersion"]
+        else:
+            assert not usual_warning
 
         version = node.run("ovn-controller", "--version").split()[1]
         future = f"{node.home}/ovn-controller"
@@ -86,8 +91,8 @@ async def test_with_an_unknown_version_pods_talk_and_the_agent_has_no_flows_ther
         assert OVN_UNSUPPORTED._value.get() == 1
 
         await restart_controller(live, "ovn-controller", lambda layout: isinstance(layout, Pipeline))
-        assert our_cookies(live) == OUR_COOKIES and not flows.warning
-        assert OVN_UNSUPPORTED._value.get() == 0
+        assert our_cookies(live) == OUR_COOKIES and flows.warning == usual_warning
+        assert OVN_UNSUPPORTED._value.get() == bool(usual_warning)
 
 
 async def test_an_ovn_controller_that_never_answers_is_reported(bed: Bed, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
