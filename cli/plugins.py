@@ -114,8 +114,10 @@ def check(
     ] = None,
 ) -> None:
     """Says what a configuration would load from the packages that are installed here, and everything that is wrong with it."""
+    from ovnloom.agent.desired.driver_classes import load_drivers  # the controller should not import the node's code
+
     settings = config_from_values(values) if values else configuration.load(config)
-    problems: dict[str, None] = {}
+    problems = dict.fromkeys(load_drivers().errors)
     loaded: dict[str, PluginSet] = {}
     for group in SIDES:
         try:

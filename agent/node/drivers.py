@@ -5,22 +5,19 @@ from __future__ import annotations
 import asyncio
 from collections.abc import Callable, Collection, Iterable, Mapping
 from contextlib import suppress
-from importlib.metadata import entry_points
 from itertools import count
 
 import structlog
 
+from ovnloom.agent.desired.driver_classes import GROUP, load_drivers
 from ovnloom.core.base.wait import Signal
 from ovnloom.core.desired.host import HostState, Unchanged
 from ovnloom.core.kube import backoff
-from ovnloom.core.plugin_host import packages
 from ovnloom.sdk.drivers import DriverContext, DriverValue, NodeDriver, Wanted
 from ovnloom.sdk.internal.host_values import checked
 from ovnloom.sdk.switch import Switch
 
 log = structlog.get_logger()
-
-GROUP = "ovnloom.node_drivers"
 
 NewContext = Callable[[Callable[[], None]], DriverContext]  # its argument is ``recheck``
 
@@ -113,22 +110,16 @@ class Drivers:
         self._switch = switch
         self._was_connected = False
         self._runners: dict[str, _Runner] = {}
-        self._load_errors: list[str] = []
         self._unapplied: list[str] = []
-        for name, entry in packages.first_of_each_name(entry_points(group=GROUP)).items():
+        installed = load_drivers()
+        self._load_errors = installed.errors
+        for name, driver_class in installed.by_name.items():
             try:
-                self._runners[name] = _Runner(name, self._checked(entry.load()), new_context, state_changed)
-            except Exception as error:  # whatever a package does when it is imported
-                log.error("driver.left_out", driver=name, exc_info=error)
-                self._load_errors.append(f"node driver {name} ({entry.value}) cannot be used: {type(error).__name__}: {error}")
-
-    def _checked(self, loaded: object) -> type[NodeDriver]:
-        if not (isinstance(loaded, type) and issubclass(loaded, NodeDriver)):
-            raise TypeError("its entry point must name a subclass of ovnloom.sdk.drivers.NodeDriver")
-        for kind in loaded.applies:
-            if other := self._runner_of(kind):
-                raise ValueError(f"the driver {other.name} applies {kind.__name__} already")
-        return loaded
+                self._runners[name] = _Runner(name, driver_class, new_context, state_changed)
+            except Exception as error:  # whatever its constructor does
+                self._load_errors.append(f"node driver {name} cannot be created: {type(error).__name__}: {error}")
+        for reason in self._load_errors:
+            log.error("driver.left_out", reason=reason)
 
     def _runner_of(self, kind: type) -> _Runner | None:
         for runner in self._runners.values():

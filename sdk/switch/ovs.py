@@ -27,7 +27,7 @@ Name = TypeVar("Name", str, int)
 BRIDGE_MAPPINGS = "ovn-bridge-mappings"  # in external_ids, see ovn-controller(8)
 
 _COLUMNS = {
-    "Open_vSwitch": ["external_ids"],
+    "Open_vSwitch": ["external_ids", "other_config"],
     "Bridge": ["name", "ports", "mirrors", "external_ids"],
     "Port": ["name", "qos", "trunks"],
     "Interface": ["name", "type", "mac", "mtu_request", "external_ids", "error", "ofport", "bfd_status"],
@@ -111,12 +111,14 @@ class Switch:
     """The local switch. Use it only in the event loop.
 
     ``bridges``, ``ports`` and ``interfaces`` have its rows by name; ``qos``, ``queues`` and ``mirrors`` by uuid.
+    ``external_ids`` and ``other_config`` are those of the table ``Open_vSwitch``. All are current while ``connected`` is true.
     """
 
     def __init__(self, endpoint: str, *, timeout: float = 60.0) -> None:
         self.endpoint, self.timeout = endpoint, timeout
         self.connected = False
         self.external_ids: Mapping[str, str] = {}
+        self.other_config: Mapping[str, str] = {}
         self.interfaces: dict[str, Interface] = {}
         self.ports: dict[str, Port] = {}
         self.bridges: dict[str, Bridge] = {}
@@ -241,7 +243,7 @@ class Switch:
             if value is None:
                 continue
             if table == "Open_vSwitch":
-                self.external_ids = value
+                self.external_ids, self.other_config = value
             else:
                 name = uuid if table in _TRAFFIC else value.name
                 self._names[table, uuid] = name
@@ -274,7 +276,7 @@ def _value(table: str, uuid: str, row: Mapping[str, Any]) -> Any:
 
     ids = row.get("external_ids", {})
     if table == "Open_vSwitch":
-        return ids
+        return ids, row["other_config"]
     if table == "Bridge":
         return Bridge(row["name"], uuid, frozenset(elements("ports")), ids, frozenset(elements("mirrors")))
     if table == "Port":

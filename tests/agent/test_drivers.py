@@ -10,9 +10,11 @@ from pathlib import Path
 import pytest
 
 from ovnloom.agent.main import Agent
+from ovnloom.cli import plugins
+from ovnloom.core.base.errors import ConfigError
 from ovnloom.core.config import Config
 from tests.agent.conftest import PATIENCE, running
-from tests.agent.node import Node, sh
+from tests.agent.node import Node, sh, wait
 from tests.conventions import repository
 
 pytestmark = pytest.mark.node
@@ -52,6 +54,27 @@ async def test_the_example_applies_its_value_and_removes_it_when_disabled(a_node
             await bed.applied()
             assert ('flow-limit="50000"' in settings(a_node)) == is_set
             assert not bed.agent.drivers.errors
+
+
+async def test_the_example_repairs_its_value_and_leaves_an_administrators(a_node: Node, install: Install) -> None:
+    install(EXAMPLE, AGENT + DRIVER)
+    by_hand = ("set", "Open_vSwitch", ".", "other_config:flow-limit=70000")
+    a_node.vsctl(*by_hand)
+    async with running(a_node, config=WITHOUT_PLUGIN) as bed:
+        await bed.ready()
+        await bed.applied()
+        assert 'flow-limit="70000"' in settings(a_node)
+    async with running(a_node, config=WITH_PLUGIN) as bed:
+        await bed.ready()
+        await bed.applied()
+        a_node.vsctl(*by_hand)
+        await asyncio.to_thread(wait, lambda: 'flow-limit="50000"' in settings(a_node), "the repair")
+
+
+def test_the_check_of_plugins_names_a_misspelt_driver(install: Install) -> None:
+    install(EXAMPLE, AGENT + DRIVER.replace("FlowLimitDriver", "Typo"))
+    with pytest.raises(ConfigError, match=r"node driver extra \(extra:Typo\) cannot be used"):
+        plugins.check()
 
 
 @pytest.mark.parametrize(
