@@ -85,6 +85,7 @@ def drive(
     program: str = OURS,
     command: str = "",
     crds: Path = CHECKOUT / CRDS,
+    ovn_root: Path | None = None,
 ) -> dict[str, Any]:
     """One run of the driver; its JSON, which stays in the cache. Raises ``CommandFailed`` when it leaves none."""
     folder = plan.cache.top / "bench"
@@ -93,7 +94,8 @@ def drive(
     out.unlink(missing_ok=True)
     plain = folder / "crds.yaml"
     plain.write_text(crds.read_text().partition("{{-")[0])
-    places = ["--home", str(home), "--bin", str(plan.bin), "--root", str((plan.cache.roots / "product").resolve()), "--out", str(out)]
+    ovn_root = ovn_root or (plan.cache.roots / "product").resolve()
+    places = ["--home", str(home), "--bin", str(plan.bin), "--root", str(ovn_root), "--out", str(out)]
     extra = ["--controller", command or controller(plan.cache, program), "--logs", str(folder / f"{name}-logs"), "--crds", str(plain)]
     argv = [*MORTAL, "ip", "netns", "exec", plan.space("bench"), sys.executable, str(driver), *words, *places, *extra]
     environment = {key: value for key, value in os.environ.items() if key not in ("POD_NAME", "POD_IP")}

@@ -10,11 +10,12 @@ from typing import Any
 
 from rich.table import Table
 
-from ovnloom.sandbox import bench
+from ovnloom.sandbox import bench, build
 from ovnloom.sandbox.command import run
 from ovnloom.sandbox.paths import CHECKOUT, Cache
 from ovnloom.sandbox.plan import Plan
-from ovnloom.sandbox.progress import Board
+from ovnloom.sandbox.progress import Board, run_steps
+from ovnloom.sandbox.roots import Root, earlier_product_root, product_root
 
 DRIVER = bench.DRIVER.with_name("whole.py")
 SHAPE = ("nodes", "subnets", "services", "policies")
@@ -33,6 +34,11 @@ class Side:
     command: str = ""
     crds: Path | None = None
 
+    @property
+    def ovn(self) -> Root:
+        """The folder with its programs of OVN. Commits up to 0.3.0 have no pinned packages, and run those that they were released with."""
+        return product_root() if (self.checkout / "deploy/image/ovn").is_dir() else earlier_product_root()
+
 
 def of_commit(cache: Cache, revision: str) -> Side:
     name = run(["git", "rev-parse", "--short", f"{revision}^{{commit}}"], cwd=CHECKOUT).strip()
@@ -47,13 +53,15 @@ def measure(plan: Plan, board: Board, sides: Sequence[Side], sizes: Sequence[int
     """*options* go to the driver. Returns whether no run had an error."""
     results: dict[str, dict[int, dict[str, Any]]] = {side.name: {} for side in sides}
     with bench.in_space(plan, board, install=True):
+        run_steps(board, build.root_steps(plan.cache, list({side.ovn for side in sides})))
         for pods in sizes:
             words = [f"--pods={pods}", *(f"--{name}={count}" for name, count in zip(SHAPE, SIZES[pods], strict=True)), *options]
             for side in sides:
                 own = [*words, f"--scripts={side.checkout}/deploy/image/scripts"]
                 command = side.command or bench.controller(plan.cache, checkout=side.checkout)
                 name, crds = f"whole-{side.name}-{pods}", side.crds or side.checkout / bench.CRDS
-                results[side.name][pods] = bench.drive(plan, board, name, own, driver=DRIVER, command=command, crds=crds)
+                ovn_root = side.ovn.path(plan.cache)
+                results[side.name][pods] = bench.drive(plan, board, name, own, driver=DRIVER, command=command, crds=crds, ovn_root=ovn_root)
     board.console.print(table(results))
     return not any(result.get("error") for runs in results.values() for result in runs.values())
 
