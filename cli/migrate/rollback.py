@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import base64
 import json
+import re
 import time
 
 from ovnloom.cli.kubectl_ko.cluster import Pod, output
@@ -12,7 +13,7 @@ from ovnloom.cli.migrate.chart import MANAGED_BY, RELEASE, RELEASE_NAME
 from ovnloom.cli.migrate.gateways import replace_gateways
 from ovnloom.cli.migrate.objects import AGENT, CENTRAL, CONTROLLER, CRD, SWITCH, Json
 from ovnloom.cli.migrate.start import HIDDEN, set_release_owner
-from ovnloom.cli.migrate.state import PARKED_APP, SWITCH_APP, Saved
+from ovnloom.cli.migrate.state import SWITCH_APP, Saved
 from ovnloom.cli.migrate.steps import Steps
 from ovnloom.cli.migrate.values import settings_of
 from ovnloom.core.kube.kinds import IPS
@@ -25,6 +26,12 @@ POD_TYPES = ("", "StatefulSet", "VirtualMachine")  # in the IP objects of Kube-O
 STATUS_RESETS: dict[str, Json] = {"SecurityGroup": {"ingressMd5": "", "egressMd5": ""}, "IptablesEIP": {"conditions": None}}
 KEPT_SECRET = "kube-ovn-tls"
 QUIET = 10  # seconds without a change of the northbound database, after which Kube-OVN's controller counts as done
+CEDE = "if [ -x /kube-ovn/cede.sh ]; then /kube-ovn/cede.sh && echo done; fi"  # images up to 0.3.0 lack it
+# In Kube-OVN's ovs-ovn, whose readiness probe also accepts our daemons. It replaces ovn-controller last.
+OWN_CONTROLLER = """pid=$(cat /var/run/ovn/ovn-controller.pid) && [ "$(cat /proc/$pid/cgroup)" = "$(cat /proc/self/cgroup)" ] &&
+ovn-appctl -t ovn-controller connection-status; true"""
+RESET_WAIT_BEFORE_CLEAR = ("ovs-vsctl", "remove", "Open_vSwitch", ".", "external_ids", "ovn-ofctrl-wait-before-clear")
+OLDEST_LIVE_HANDOVER = (3, 5)  # of Open vSwitch; see allow_downgrade in start-ovs.sh
 NORTHD = ("ovs-appctl", "-t", "/run/ovn/ovn-northd.ctl")
 ACCEPT_ANY_NORTHD = ("ovs-vsctl", "set", "Open_vSwitch", ".", "external_ids:ovn-match-northd-version=false")  # or the node would freeze
 UNMARK_BRIDGE = ("ovs-vsctl", "remove", "Bridge", "br-int", "external_ids", "vendor")  # Kube-OVN's agent would take it for an underlay's
@@ -171,6 +178,44 @@ def _restore_node(steps: Steps, node: str) -> None:
     steps.replace_pod(node, AGENT)
     for pod in ours:
         steps.cluster.exec(pod, "sh", "-c", LEAVE_NODE)
-    objects.delete(steps.cluster, [pod.object for pod in state.pods(steps.cluster, PARKED_APP, node=node)])
+    objects.delete(steps.cluster, [pod for pod in steps.parked(node) if steps.is_target(pod)])
+    if ours and _reads_our_database(steps, node) and steps.cluster.exec(ours[0], "sh", "-c", CEDE):
+        steps.park_switch(node)
+    if steps.parked(node):
+        _await_handover(steps, node)
     steps.replace_pod(node, SWITCH_APP)
+    for pod in state.pods(steps.cluster, SWITCH_APP, node=node):
+        steps.cluster.exec(pod, *RESET_WAIT_BEFORE_CLEAR)
     steps.await_ports(node)
+
+
+def _await_handover(steps: Steps, node: str) -> None:
+    """Deletes our parked Pod when Kube-OVN's has its flows.
+
+    If that Pod fails, ours takes the switch back, and the files then belong to root. Only a new Pod can change that, so both are deleted.
+    """
+
+    def theirs() -> list[Pod]:
+        return state.pods(steps.cluster, SWITCH_APP, node=node)
+
+    def is_over(pod: Pod) -> bool:
+        return _has_restarted(pod) or (pod.ready and steps.cluster.exec(pod, "sh", "-c", OWN_CONTROLLER).strip() == "connected")
+
+    steps.wait(lambda: any(map(is_over, theirs())), f"Kube-OVN's {SWITCH} to start on {node}")
+    failed = [pod.object for pod in theirs() if _has_restarted(pod)]
+    if failed:
+        steps.say(f"Kube-OVN's {SWITCH} could not take over the running switch of {node}: its Pods pause until a new one has started")
+    objects.delete(steps.cluster, steps.parked(node))
+    objects.delete(steps.cluster, failed)
+
+
+def _has_restarted(pod: Pod) -> bool:
+    return any(status["restartCount"] for status in pod.object["status"].get("containerStatuses", ()))
+
+
+def _reads_our_database(steps: Steps, node: str) -> bool:
+    """Says whether Kube-OVN's Open vSwitch is recent enough. For an older one, our Pod has to end first and prepare the file."""
+    [agent] = state.pods(steps.cluster, AGENT, node=node)
+    banner = steps.cluster.exec(agent, "ovs-vsctl", "--version")
+    version = re.search(r"(\d+)\.(\d+)", banner)
+    return version is not None and (int(version[1]), int(version[2])) >= OLDEST_LIVE_HANDOVER

@@ -17,7 +17,7 @@ from ovnloom.cli.migrate import adjustments, northbound, objects, state
 from ovnloom.cli.migrate.chart import RELEASE_NAME, RELEASE_NAMESPACE, Chart
 from ovnloom.cli.migrate.gateways import replace_gateways
 from ovnloom.cli.migrate.objects import AGENT, CONTROLLER, CRD, SWITCH, Json
-from ovnloom.cli.migrate.state import PARKED_APP, SWITCH_APP, Saved
+from ovnloom.cli.migrate.state import SWITCH_APP, Saved
 from ovnloom.cli.migrate.steps import Steps
 from ovnloom.core.kube.kinds import VPCS
 
@@ -93,13 +93,13 @@ def _prepare(steps: Steps, saved: Saved) -> None:
 def _take_switch(steps: Steps, node: str) -> None:
     """Our Pod starts beside the old one, and takes over its flows. The old one goes before its probes would restart it."""
     cluster = steps.cluster
-    for pod in steps.others(node, SWITCH_APP):
-        cluster.kubectl("label", "pod", pod.name, "-n", pod.namespace, "--overwrite", f"app={PARKED_APP}")
-    if parked := steps.others(node, PARKED_APP):
+    objects.delete(cluster, [pod for pod in steps.parked(node) if steps.is_target(pod)])
+    steps.park_switch(node)
+    if parked := steps.parked(node):
         steps.wait(
             lambda: any(_has_switch(cluster, pod) for pod in cluster.pods(f"app={SWITCH_APP}", node)), f"{SWITCH} to start on {node}"
         )
-        objects.delete(cluster, [pod.object for pod in parked])
+        objects.delete(cluster, parked)
     steps.replace_pod(node, SWITCH_APP)
 
 

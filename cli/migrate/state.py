@@ -15,7 +15,7 @@ from ovnloom.cli.migrate.objects import AGENT, CENTRAL, CONTROLLER, Json, is_kub
 from ovnloom.core.kube.names import OWNER_UID
 
 SECRET = "ovnloom-migration"
-SWITCH_APP, PARKED_APP = "ovs", "ovs-kube-ovn"  # the label app of ovs-ovn, and of Kube-OVN's Pod while ours starts beside it
+SWITCH_APP, PARKED_APP = "ovs", "ovs-kube-ovn"  # the label app of ovs-ovn, and of its old Pod while the new one starts beside it
 NAT_GATEWAY, EGRESS_GATEWAY = GATEWAY_LABELS = ("ovn.kubernetes.io/vpc-nat-gw", "ovn.kubernetes.io/vpc-egress-gateway")
 OURS, THEIRS, CHANGING = "ovnloom", "Kube-OVN", "changing"
 

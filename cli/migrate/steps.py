@@ -57,6 +57,15 @@ class Steps:
         """The Pods on *node* that are to go."""
         return [pod for pod in state.pods(self.cluster, *apps, node=node) if not self.is_target(pod.object)]
 
+    def park_switch(self, node: str) -> None:
+        """Takes the old Pod of ovs-ovn out of its DaemonSet, which starts the new one beside it."""
+        for pod in self.others(node, state.SWITCH_APP):
+            self.cluster.kubectl("label", "pod", pod.name, "-n", pod.namespace, "--overwrite", f"app={state.PARKED_APP}")
+
+    def parked(self, node: str) -> list[Json]:
+        """Returns the parked Pods, also one that an interrupted run in the other direction has left."""
+        return [pod.object for pod in state.pods(self.cluster, state.PARKED_APP, node=node)]
+
     def replace_pod(self, node: str, app: str) -> None:
         objects.delete(self.cluster, [pod.object for pod in self.others(node, app)])
         whose = state.THEIRS if self.to_kube_ovn else state.OURS

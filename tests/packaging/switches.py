@@ -22,6 +22,16 @@ PORT, VIP = "10668", "10.96.0.1"
 CAPABILITIES = "--bounding-set=-all,+net_admin,+net_broadcast,+net_raw,+dac_override,+kill,+chown"
 # As a container: when its first process ends, so do all others.
 CONTAINER = 'setsid "$@" & echo $! >/tmp/$POD_UID.pid; wait $!; status=$?; pkill -KILL -s $!; exit $status'
+# A Pod that restarts the daemons with the stock scripts, one after the other. Kube-OVN's does that.
+RESTART_BY_OVS_CTL = """set -e
+mkdir -p /tmp/bin; ln -sf /bin/true /tmp/bin/modprobe
+export PATH=/tmp/bin:$PATH OVS_DBDIR=/etc/openvswitch OVS_LOGDIR=/tmp
+for other in ovs-vswitchd ovsdb-server; do
+  /usr/share/openvswitch/scripts/ovs-ctl restart --no-$other --no-monitor --no-mlockall --system-id=random
+done
+ovn-controller --pidfile --overwrite-pidfile -vconsole:info unix:/run/openvswitch/db.sock &
+wait
+"""
 WORKLOAD = """
 ip netns add pod; ip link add pod type veth peer name eth0 netns pod; ip link set pod up
 nsenter --net=/run/netns/pod ip -batch - <<END
@@ -107,6 +117,13 @@ class SwitchNode:
             process = subprocess.Popen(words, stdin=subprocess.DEVNULL, stdout=out, stderr=out, env=env)
         self.pods.append(SwitchPod(self.box, uid, process, log))
         return self.pods[-1]
+
+    def start_like_kube_ovn(self) -> SwitchPod:
+        Path(self.box.path("/tmp/start-ovs.sh")).write_text(RESTART_BY_OVS_CTL)
+        with (log := self.logs / "kube-ovn").open("ab") as out:
+            words = self.box.words(("bash", "-c", CONTAINER, "-", "bash", "/tmp/start-ovs.sh"))
+            process = subprocess.Popen(words, stdin=subprocess.DEVNULL, stdout=out, stderr=out, env={"PATH": PATH, "POD_UID": "kube-ovn"})
+        return SwitchPod(self.box, "kube-ovn", process, log)
 
     @property
     def owner(self) -> SwitchPod:

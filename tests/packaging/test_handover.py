@@ -48,6 +48,20 @@ def test_the_new_pod_takes_over_and_the_end_of_the_old_one_changes_nothing(node:
     assert not re.search("flow-restore-wait|wait-before-clear", node.box.run("ovs-vsctl", "list", "Open_vSwitch"))
 
 
+def test_kube_ovn_gets_a_running_switch_and_gives_it_back_if_it_fails(node: SwitchNode) -> None:
+    ours = node.owner
+    logged_before = len(ours.log.read_text())
+    node.box.run("/mnt/cede.sh")
+    theirs = node.start_like_kube_ovn()
+    theirs.wait_logged("OVN internal version")
+    wait_for(node.reaches_other_pod)
+    assert "Saving flows" in theirs.log.read_text()
+    assert "starting it again" not in ours.log.read_text()[logged_before:]
+    assert theirs.runs("ovn-controller") and not ours.runs("ovs-vswitchd") and not ours.runs("ovsdb-server")
+    theirs.kill()
+    wait_for(ours.runs_all)
+
+
 def test_a_deleted_pod_waits_for_its_successor(node: SwitchNode) -> None:
     first, deleted = node.owner, node.start(SUCCESSOR_TIMEOUT="1000")
     deleted.wait_started()

@@ -9,6 +9,7 @@
 # $T/generation  the owner's   $T/started-UID that Pod has been ready
 # $T/outcome     whether the owner has become ready or has given up
 # $T/deleted     the owner is being deleted
+# $T/ceding      Kube-OVN's Pod is about to replace the daemons (cede.sh)
 # $R/handover    exists from the request until the switch is ready again; probes.py and kube-ovn-cni are patient meanwhile
 T=$R/turns
 STARTED=$T/started-${POD_UID:-}

@@ -5,7 +5,7 @@
 #   run_NAME       execs the daemon in the foreground
 #   started_NAME   after each start, in the background (optional)
 #   stop_NAME PID  the orderly end
-# and optionally `crashed NAME`, for a daemon that has ended by itself.
+# and optionally `crashed NAME`, for a daemon that has ended by itself. With stopping=leave, it is not started again.
 
 log() { TZ=UTC printf '%(%Y-%m-%dT%H:%M:%SZ)T|%s|%s\n' -1 "${0##*/}" "$*" >&2; }
 defined() { declare -F "$1" >/dev/null; }
@@ -60,8 +60,9 @@ keep() { # keep NAME: blocks until TERM, which ends the daemon. After USR1 it on
     child=""
     [ -z "$stopping" ] || break
     LIVED=$((SECONDS - began))
-    log "$name ended with status $status after $LIVED s; starting it again"
     ! defined crashed || crashed "$name"
+    [ "$stopping" != leave ] || break
+    log "$name ended with status $status after $LIVED s; starting it again"
     ((LIVED >= 2)) || pause 1
   done
 }

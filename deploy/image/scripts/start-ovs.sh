@@ -138,7 +138,13 @@ give_up() { # give_up REASON: a Pod that has never been ready ends, if another o
   log "$1: the old Pod gets the switch back"
   kill -USR2 $$
 }
-crashed() { give_up "$1 has ended before this Pod was ready"; }
+crashed() { # runs in the keeper of that daemon
+  if [ "$1" != probes ] && [ -e $T/ceding ]; then
+    stopping=leave
+  else
+    give_up "$1 has ended before this Pod was ready"
+  fi
+}
 limit_handover() { # while the node is short of CPU, time counts a fifth
   local timeout=${HANDOVER_TIMEOUT:-300} began=$SECONDS step left load busy
   step=$(((timeout + 29) / 30)) left=$((5 * timeout)) busy=$((2 * $(getconf _NPROCESSORS_ONLN)))
@@ -162,7 +168,7 @@ in_background() {
   helpers+=($!)
 }
 start_daemons() { # each replaces that of the Pod before, the switch last: until then it forwards
-  rm -f $RESTORED $T/outcome $T/deleted
+  rm -f $RESTORED $T/outcome $T/deleted $T/ceding
   in_background hear_request
   ! running ovsdb-server >/dev/null || { note_tunnels && rescue_database; }
   freeze_former_pod && end_daemon ovn-controller && prepare_database && make_database_file || return 1
@@ -257,13 +263,19 @@ fi
 while take_turn; do
   start_daemons || status=${status:-1} stopping=1
   [ -n "$stopping" ] || wait -n "${keeper[@]}"
-  if [ -z "$stopping" ]; then
+  if [ -z "$stopping" ] && [ ! -e $T/ceding ]; then
     log "a keeper ended, which must not happen; ending the container"
     status=1
   fi
   if [ -n "$status" ]; then
     end_as_owner
     break
+  elif [ -e $T/ceding ] && [ -z "$asked" ]; then
+    log "Kube-OVN's Pod is taking over: the switch runs until it is replaced, and this Pod stands by"
+    rm -f $RESTORED
+    stop_keeper controller
+    hand_over
+    displaced=1
   elif [ -n "$displaced" ]; then
     log "a Pod that cannot take over has started: this one makes way"
     stop_daemons
