@@ -109,6 +109,7 @@ PARTS = (
     Part("masters", files("upgrade", "masters")),
     Part("other-cni", files("upgrade", "from_another_cni")),
     *split(Part("takeover", files("upgrade", "from_kube_ovn"), needs=OF_KUBE_OVN), takeover_interrupted="interrupted or middle"),
+    Part("takeover-kernel", files("upgrade", "kernel_takeover"), needs=OF_KUBE_OVN[:2]),
     Part("addons", files("addons", "metallb", "local_dns", "virtual_machine"), cluster=CONTAINERS),
     Part("cilium", (*files("addons", "cilium_on_a_node"), *CILIUM), keyword="not kernels", cluster=CONTAINERS),
     Part("cilium-kernel", CILIUM, keyword="kernels", cluster=MIXED),

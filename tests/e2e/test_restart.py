@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import json
 import re
+import time
 from collections.abc import Callable, Iterator
 from itertools import pairwise
 from pathlib import Path
@@ -91,9 +92,16 @@ def pings(text: str) -> dict[str, float]:
     Fails when there was no reply.
     """
     replies = [(float(stamp), int(number)) for stamp, number in REPLY.findall(text)]
+    replies.sort(key=lambda reply: reply[1])  # a packet that waits for the switch's daemon may be overtaken
     counts = re.search(r"(\d+) packets transmitted, (\d+) received", text)
     assert counts and len(replies) > 1, text[-1000:]
-    gaps = [later - earlier for (earlier, one), (later, next_one) in pairwise(replies) if next_one > one + 1]
+    gaps = []
+    for (earlier, one), (later, next_one) in pairwise(replies):
+        if next_one > one + 1:
+            gaps.append(later - earlier)
+            print(
+                f"{time.strftime('%T', time.gmtime(earlier))}: {next_one - one - 1} replies are missing in {text.partition(' (')[0][:50]}"
+            )
     sent, received = map(int, counts.groups())
     return {"gap": round(max(gaps, default=0.0), 3), "sent": sent, "lost": sent - received, "lost_at_end": sent - replies[-1][1]}
 

@@ -18,10 +18,10 @@ from tests.e2e.test_restart import PROBE, pings
 ECHO_PORT, FORBIDDEN_PORT, INTERVAL = 7000, 7001, 0.05
 IN_FLIGHT = 20  # pings that may be unanswered at the end
 ECHO = ("python3", "-c", PROBE, "serve", str(ECHO_PORT))
-PING = f"ping -D -n -i {INTERVAL} -W 1 $0 & p=$!; read end; kill -INT $p; wait $p"
+PING = "ping -D -n -i $1 -W 1 $0 & p=$!; read end; kill -INT $p; wait $p"
 SEND = f"""import select, socket, sys
 link, sent = socket.socket(type=socket.SOCK_DGRAM), 0
-while not select.select([sys.stdin], [], [], 0.005)[0]:
+while not select.select([sys.stdin], [], [], float(sys.argv[2]))[0]:
     sent += link.sendto(b"?", (sys.argv[1], {FORBIDDEN_PORT}))
 print(sent)"""
 RECEIVE = f"""import select, socket, sys, time
@@ -65,6 +65,7 @@ class Traffic:
     cluster: Cluster
     paths: Mapping[str, Path]
     forbidden: Mapping[str, tuple[Pod, Pod]] = field(default_factory=dict)
+    interval: float = INTERVAL  # seconds between the packets of a path
     figures: Json = field(default_factory=dict)
 
     def check_paths(self) -> None:
@@ -79,6 +80,14 @@ class Traffic:
         for name, path in self.paths.items():
             assert connects(path, times=IN_A_ROW, seconds=20), name
 
+    def lost_pings(self) -> dict[str, int]:
+        """Returns how many pings each path has lost in the last run, if any. Those in flight at the end do not count."""
+        lost = {}
+        for name, figures in self.figures.items():
+            if (ping := figures.get("ping")) and ping["lost"] > ping["lost_at_end"]:
+                lost[name] = ping["lost"] - ping["lost_at_end"]
+        return lost
+
     @contextmanager
     def running(self, *, may_stall: Container[str] = ()) -> Iterator[None]:
         """Fails if a connection breaks, a forbidden packet arrives, or a ping never resumes on a path that is not in *may_stall*."""
@@ -88,12 +97,15 @@ class Traffic:
             for name, (sender, receiver) in self.forbidden.items():
                 streams[name, "arrived"] = Stream(inside(self.cluster, receiver)("python3", "-c", RECEIVE))
                 assert streams[name, "arrived"].next_line() == "listening\n"
-                streams[name, "sent"] = Stream(inside(self.cluster, sender)("python3", "-c", SEND, receiver.addresses["4"]))
+                send = ("python3", "-c", SEND, receiver.addresses["4"], str(self.interval / 10))
+                streams[name, "sent"] = Stream(inside(self.cluster, sender)(*send))
             for name, path in self.paths.items():
-                streams[name, "tcp"] = Stream(path.source("python3", "-c", PROBE, path.probe, path.address, str(path.port), str(INTERVAL)))
+                streams[name, "tcp"] = Stream(
+                    path.source("python3", "-c", PROBE, path.probe, path.address, str(path.port), str(self.interval))
+                )
                 assert streams[name, "tcp"].next_line() == "held\n"
                 if path.pings:
-                    streams[name, "ping"] = Stream(path.source("sh", "-c", PING, path.address))
+                    streams[name, "ping"] = Stream(path.source("sh", "-c", PING, path.address, str(self.interval)))
             yield
             self.check_paths()
         finally:
