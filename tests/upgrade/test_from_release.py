@@ -21,6 +21,7 @@ from tests.upgrade.traffic import ECHO, ECHO_PORT, Traffic, cluster_ip_paths, in
 
 __all__ = ["scene"]
 pytestmark = pytest.mark.node
+RELEASE_0_3 = "ba2bcd44"
 
 
 @pytest.fixture(scope="module")
@@ -96,4 +97,8 @@ def test_upgrade(scene: Scene, to_a_service: Traffic) -> None:
 
 def test_rollback(scene: Scene, release: Release) -> None:
     """A NAT gateway of 0.1 may reset connections when it fails back, so none is held through it."""
-    switch_to(scene, release.tag, "rollback", install.RELEASE, connected=(OVN,))
+    if os.environ.get("OVNLOOM_UPGRADE_FROM") == RELEASE_0_3:
+        with scene.connections(print, "rollback of OVN", (OVN,)):
+            scene.cluster.kubectl("-n", SYSTEM, "rollout", "undo", "deployment/ovn-central", "daemonset/ovs-ovn")
+            scene.cluster.kubectl("-n", SYSTEM, "rollout", "status", "daemonset/ovs-ovn")
+    switch_to(scene, release.tag, "rollback", install.RELEASE, "--force-conflicts", connected=(OVN,))
