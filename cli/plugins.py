@@ -114,7 +114,7 @@ def check(
     ] = None,
 ) -> None:
     """Says what a configuration would load from the packages that are installed here, and everything that is wrong with it."""
-    from ovnloom.agent.desired.driver_classes import load_drivers  # the controller should not import the node's code
+    from ovnloom.agent.node.driver_classes import load_drivers  # the controller should not import the node's code
 
     settings = config_from_values(values) if values else configuration.load(config)
     problems = dict.fromkeys(load_drivers().errors)

@@ -9,7 +9,7 @@ from itertools import count
 
 import structlog
 
-from ovnloom.agent.desired.driver_classes import GROUP, load_drivers
+from ovnloom.agent.node.driver_classes import GROUP, load_drivers
 from ovnloom.core.base.wait import Signal
 from ovnloom.core.desired.host import HostState, Unchanged
 from ovnloom.core.kube import backoff
