@@ -11,7 +11,7 @@ import base64
 import sys
 from collections.abc import Iterator
 
-from ovnloom.sdk.internal.kernel import netns
+from ovnloom.sdk.internal.kernel import netns, programs
 from ovnloom.sdk.internal.kernel.rtnetlink import CREATE, NESTED, NETFILTER, Message, Netlink, Request, attribute, attributes, pack, unpack
 
 _NEW, _GET, _HEADER_SIZE = 1 << 8, 1 << 8 | 1, 4  # of NFNL_SUBSYS_CTNETLINK
@@ -21,6 +21,15 @@ _SOURCE, _DESTINATION = 0, 1
 _TRANSLATED = {_SOURCE_NAT: 0x10, _DESTINATION_NAT: 0x20}
 _TCP, _UDP = b"\x06", b"\x11"
 _ANY_WINDOW = b"\x08\x08"  # IP_CT_TCP_FLAG_BE_LIBERAL and its mask: the copy does not know the sequence numbers
+# The kernel ignores the copies until the Pod has its NAT rules, and would answer a segment to its own address with a reset.
+_NO_RESETS = """
+add table inet ovnloom-starting
+delete table inet ovnloom-starting
+table inet ovnloom-starting {
+  set for_now { type inet_proto; flags timeout; elements = { tcp timeout 2m }; }
+  chain output { type filter hook output priority raw; tcp flags & rst == rst meta l4proto @for_now drop; }
+}
+"""
 
 
 def dump() -> str:
@@ -33,7 +42,10 @@ def dump() -> str:
 def restore(text: str) -> int:
     """Creates the connections of a ``dump`` in this thread's network namespace. Returns how many the kernel refuses."""
     with Netlink(NETFILTER) as netfilter:
-        return len(netfilter.send([Request(_NEW, unpack(base64.b64decode(line), _HEADER_SIZE), CREATE) for line in text.split()]))
+        refused = netfilter.send([Request(_NEW, unpack(base64.b64decode(line), _HEADER_SIZE), CREATE) for line in text.split()])
+    if text:
+        programs.run("nft", "-f", "-", stdin=_NO_RESETS)
+    return len(refused)
 
 
 def _copy(connection: Message) -> Iterator[Message]:

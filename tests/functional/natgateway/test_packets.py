@@ -262,3 +262,29 @@ def test_copied_connections_keep_their_translations(lab: Lab, family: int) -> No
     for sender, receiver in (outgoing[::-1], outgoing, incoming[::-1], incoming):
         sender.sendall(b"!")
         assert receiver.recv(1) == b"!"
+
+
+@both_families
+def test_a_successor_without_rules_does_not_reset_copied_connections(lab: Lab, family: int) -> None:
+    """An egress gateway translates to the address of its own interface, which it has before its rules."""
+    server = (f"{OUTSIDE[family]}{SERVER}", 9210)
+    client_end, server_end = connection(lab, f"{INSIDE[family]}{PLAIN}", server, server)
+    copied = lab.pod.inside(connections.dump)
+    lab.pod.run("ip link delete net1; ip link delete eth0")
+
+    starting = Host(lab.sockets)
+    starting.inside(lambda: connections.restore(copied))
+    starting.run(f"ip link add net1 type veth peer name pod netns {lab.outside.name}; {_up('net1', OUTSIDE, WIDE_EIP)}")
+    lab.outside.run("ip link set pod master eth0 up; ip neighbour flush all")
+    own = (f"{OUTSIDE[family]}{WIDE_EIP}", 9211)
+    with starting.inside(lambda: socket.create_server(own, family=server_end.family)):  # proves that the link works
+        lab.outside.inside(lambda: socket.create_connection(own, 20)).close()
+    server_end.sendall(b"!")
+    was_reset = bool(select([server_end], [], [], 0.3)[0])
+    starting.run("ip link delete net1")
+
+    lab.start_pod(copied)
+    lab.outside.run("ip neighbour flush all")
+    assert not was_reset
+    client_end.settimeout(60)  # for the retransmission
+    assert client_end.recv(1) == b"!"
