@@ -183,6 +183,9 @@ def _restore_node(steps: Steps, node: str) -> None:
         steps.park_switch(node)
     if steps.parked(node):
         _await_handover(steps, node)
+    else:  # an interrupted run may have left the Pod of a failed handover
+        switches = state.pods(steps.cluster, SWITCH_APP, node=node)
+        objects.delete(steps.cluster, [pod.object for pod in switches if _has_restarted(pod) and not pod.ready])
     steps.replace_pod(node, SWITCH_APP)
     for pod in state.pods(steps.cluster, SWITCH_APP, node=node):
         steps.cluster.exec(pod, *RESET_WAIT_BEFORE_CLEAR)
