@@ -13,10 +13,10 @@ GROUP = "ovnloom.node_drivers"
 
 @dataclass
 class DriverClasses:
-    """*errors* has a message for each driver that is left out."""
+    """*errors* has a message and its cause for each driver that is left out."""
 
     by_name: dict[str, type[NodeDriver]] = field(default_factory=dict)
-    errors: list[str] = field(default_factory=list)
+    errors: dict[str, Exception] = field(default_factory=dict)
 
     def add(self, name: str, loaded: object) -> None:
         if not (isinstance(loaded, type) and issubclass(loaded, NodeDriver)):
@@ -34,5 +34,6 @@ def load_drivers() -> DriverClasses:
         try:
             drivers.add(name, entry.load())
         except Exception as error:  # whatever a package does when it is imported
-            drivers.errors.append(f"node driver {name} ({entry.value}) cannot be used: {type(error).__name__}: {error}")
+            reason = f"node driver {name} ({entry.value}) cannot be used: {type(error).__name__}: {error}"
+            drivers.errors[reason] = error
     return drivers

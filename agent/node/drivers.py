@@ -117,9 +117,10 @@ class Drivers:
             try:
                 self._runners[name] = _Runner(name, driver_class, new_context, state_changed)
             except Exception as error:  # whatever its constructor does
-                self._load_errors.append(f"node driver {name} cannot be created: {type(error).__name__}: {error}")
-        for reason in self._load_errors:
-            log.error("driver.left_out", reason=reason)
+                reason = f"node driver {name} cannot be created: {type(error).__name__}: {error}"
+                self._load_errors[reason] = error
+        for reason, cause in self._load_errors.items():
+            log.error("driver.left_out", reason=reason, exc_info=cause)
 
     def _runner_of(self, kind: type) -> _Runner | None:
         for runner in self._runners.values():
