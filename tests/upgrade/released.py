@@ -78,7 +78,9 @@ def running(release: Release, options: Options, scratch: Path) -> Iterator[Clust
 def check_after(cluster: Cluster, verb: str) -> None:
     """Old Pods talk, a new one has a network, and the status is clean."""
     install.check_pods(cluster.plan)
-    [new] = cluster.run_pods("default", pod_spec("default", f"after-{verb}", node="node2", image=TOOLS, command=("sleep", "infinity")))
+    [new] = cluster.run_pods(
+        "default", pod_spec("default", f"after-{verb}-{uuid4().hex[:4]}", node="node2", image=TOOLS, command=("sleep", "infinity"))
+    )
     settling.wait_for_flows(cluster)
     cluster.pings(new, cluster.pod("default", "a1").addresses["4"])
     status = ("-n", SYSTEM, "exec", "deployment/kube-ovn-controller", "--", "ovnloom", "status")

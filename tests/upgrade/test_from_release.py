@@ -97,8 +97,13 @@ def test_upgrade(scene: Scene, to_a_service: Traffic) -> None:
 
 def test_rollback(scene: Scene, release: Release) -> None:
     """A NAT gateway of 0.1 may reset connections when it fails back, so none is held through it."""
-    if os.environ.get("OVNLOOM_UPGRADE_FROM") == RELEASE_0_3:
-        with scene.connections(print, "rollback of OVN", (OVN,)):
-            scene.cluster.kubectl("-n", SYSTEM, "rollout", "undo", "deployment/ovn-central", "daemonset/ovs-ovn")
-            scene.cluster.kubectl("-n", SYSTEM, "rollout", "status", "daemonset/ovs-ovn")
+    switch_to(scene, release.tag, "rollback", install.RELEASE, connected=(OVN,))
+
+
+@pytest.mark.skipif(os.environ.get("OVNLOOM_UPGRADE_FROM") != RELEASE_0_3, reason="the manual has these commands for 0.3.0")
+def test_rollback_of_ovn_first(scene: Scene, release: Release) -> None:
+    switch_to(scene, "dev", *UPGRADE)
+    with scene.connections(print, "rollback of OVN", (OVN,)):
+        scene.cluster.kubectl("-n", SYSTEM, "rollout", "undo", "deployment/ovn-central", "daemonset/ovs-ovn")
+        scene.cluster.kubectl("-n", SYSTEM, "rollout", "status", "daemonset/ovs-ovn")
     switch_to(scene, release.tag, "rollback", install.RELEASE, "--force-conflicts", connected=(OVN,))
