@@ -7,11 +7,13 @@ from __future__ import annotations
 
 import json
 import os
+import re
 import shutil
 import signal
 import subprocess
 import sys
 from collections.abc import Iterator
+from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack
 from functools import partial
 from pathlib import Path as File
@@ -249,6 +251,30 @@ def test_rollback(cluster: Cluster) -> None:
         check_new_pod(cluster)
     assert addresses(cluster) == before
     assert json.loads(install.run_helm(cluster.plan, "list", "-o", "json"))[0]["name"] == RELEASE
+
+
+def kill_kube_ovns_switch(cluster: Cluster, node: str) -> None:
+    """Kills the container of Kube-OVN's next ovs-ovn on *node* when it has replaced our ovsdb-server, so in the middle of the handover."""
+
+    def database() -> str:
+        return cluster.on(node, "cat", "/run/openvswitch/ovsdb-server.pid").strip()
+
+    ours = database()
+    cluster.eventually(lambda: database() != ours, "Kube-OVN's ovsdb-server", 600)
+    cgroups = cluster.on(node, "cat", f"/proc/{database()}/cgroup")
+    container = re.findall(r"[0-9a-f]{64}", cgroups)[-1]
+    cluster.on(node, "ctr", "-n", "k8s.io", "tasks", "kill", "--all", "--signal=KILL", container)
+
+
+def test_rollback_with_a_failed_handover(cluster: Cluster) -> None:
+    migrate(cluster, "start")  # it stops after the first node
+    with ThreadPoolExecutor() as pool:
+        killing = pool.submit(kill_kube_ovns_switch, cluster, "node1")
+        said = migrate(cluster, "rollback")
+        killing.result()
+    assert "could not take over the running switch of node1" in said
+    with traffic_of(cluster).running():
+        check_new_pod(cluster)
 
 
 def test_each_step_is_interrupted(cluster: Cluster) -> None:
