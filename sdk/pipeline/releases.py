@@ -139,6 +139,7 @@ INPORT = "reg14"
 OUTPORT = "reg15"
 OBSERVATION_POINT = "reg3"  # from the evaluation of an ACL on; OVN uses it only for samples of its own
 SCRATCH = "reg9"  # in use, so save it on the stack
+FREE_IN_EGRESS = "reg7"
 ACL_VERDICT = "reg8"  # of a switch
 ECMP = "reg8"  # of a router: the group, and in the upper half its member
 INPORT_MAC = "xxreg0"  # of a router, from its first stage on
@@ -163,6 +164,7 @@ HAIRPIN_FOUND = 1 << 7  # the answer of the tables lb_hairpin and lb_hairpin_rep
 FREE_FLAGS = (1 << 25, 1 << 26, 1 << 27)
 
 BALANCED = 1 << 1  # in ct_mark: a load balancer has translated the connection
+EGRESS_STAGES_THAT_TRACK = 5  # no later stage of a switch or router recirculates
 ACL_PRIORITIES = range(1000, 33768)  # of the flows of ACLs
 DROP_EXTERNAL_ARP_PRIORITY = 70  # in ls_in_apply_port_sec. The exceptions have 75 and more
 ADVERTISE_NEIGHBOR = 3  # the opcode of the action nd_na

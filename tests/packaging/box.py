@@ -14,18 +14,18 @@ from pathlib import Path
 from ovnloom.sandbox.ready import until
 
 SCRIPTS = Path(__file__).resolve().parents[2] / "deploy" / "image" / "scripts"
-CENTRAL = SCRIPTS.parents[2] / "central"
+CHECKOUT = SCRIPTS.parents[2]
 WITH_SOURCES = ("bash", "-c", 'PYTHONPATH=/opt/ovnloom/src${PYTHONPATH:+:$PYTHONPATH} exec "$@"', "-")  # as in the image
 PATH = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
 PATIENCE = 120.0  # seconds
 # Scripts at /mnt, state in /tmp and the usual folders; the root folder itself is shared with others and stays as it is.
 SETUP = """
-root=$1 scripts=$2 central=$3 earlier=$4
+root=$1 scripts=$2 checkout=$3 earlier=$4
 mount --make-rprivate /
 for folder in tmp run opt etc/openvswitch var/log; do mkdir -p "$root/$folder"; mount -t tmpfs tmpfs "$root/$folder"; done
 mkdir "$root/var/log/ovn" "$root/var/log/openvswitch"
 mkdir -p "$root/opt/ovnloom/src/ovnloom"
-cp -r "$central" "$root/opt/ovnloom/src/ovnloom"
+env -C "$checkout" cp -r --parents central agent/downgrade.py sdk/openflow.py sdk/pipeline/releases.py "$root/opt/ovnloom/src/ovnloom"
 [ -z "$earlier" ] || mount --mkdir --bind "$earlier/usr" "$root/opt/earlier"
 mount --bind "$scripts" "$root/mnt"
 mount -t proc proc "$root/proc"
@@ -43,7 +43,7 @@ class Box:
     def __init__(self, root: Path, earlier: Path | None = None) -> None:
         self.root = root
         self._started: list[subprocess.Popen[bytes]] = []
-        folders = map(str, (root, SCRIPTS, CENTRAL, earlier or ""))
+        folders = map(str, (root, SCRIPTS, CHECKOUT, earlier or ""))
         words = ["unshare", "-n", "-m", "-p", "--fork", "--kill-child", "bash", "-euc", SETUP, "-", *folders]
         self._init = subprocess.Popen(words, stdin=subprocess.DEVNULL)
         self.pid = wait_for(self._first_process)

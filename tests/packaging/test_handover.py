@@ -9,6 +9,7 @@ from pathlib import Path
 
 import pytest
 
+from ovnloom.agent import downgrade
 from tests.packaging.box import wait_for
 from tests.packaging.conftest import product_root
 from tests.packaging.switches import SwitchNode, traffic, two_nodes
@@ -51,7 +52,9 @@ def test_the_new_pod_takes_over_and_the_end_of_the_old_one_changes_nothing(node:
 def test_kube_ovn_gets_a_running_switch_and_gives_it_back_if_it_fails(node: SwitchNode) -> None:
     ours = node.owner
     logged_before = len(ours.log.read_text())
-    node.box.run("/mnt/cede.sh")
+    for _ in range(2):  # a rollback may be resumed
+        node.box.run("/mnt/cede.sh")
+    assert f"cookie={downgrade.COOKIE:#x}" in node.box.run("ovs-ofctl", "dump-flows", "br-int")  # see test_older_controller.py
     theirs = node.start_like_kube_ovn()
     theirs.wait_logged("OVN internal version")
     wait_for(node.reaches_other_pod)

@@ -47,7 +47,10 @@ take_turn() { # returns as the owner; false if the Pod has to end first
 hear_request() { # in the background. Pods up to 0.3.0 do not name their OVN
   local series
   read -r series <>$T/request || return
-  await_northd_of "${series:-25.03}"
+  if [[ ${series:=25.03} < $OVN_SERIES ]]; then
+    await_northd_of "$series"
+    prepare_flows_for "$series" || log "the flows are not prepared for OVN $series: policies may admit forbidden packets for a moment"
+  fi
   kill -USR1 $$
 }
 another_pod_waits() { ! flock -n $T/waiting true; }

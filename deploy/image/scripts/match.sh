@@ -38,12 +38,12 @@ match_when_equal() { # match_when_equal PID: returns when northd has this image'
 # Helm replaces all parts at once. These two wait for the part that has to come first.
 ORDER_TIMEOUT=300 # seconds
 ovn_series() { [[ $(ovn-controller --version) =~ ([0-9]+[.][0-9]+)[.] ]] && echo "${BASH_REMATCH[1]}"; }
-await_northd_of() { # await_northd_of SERIES: before a Pod with that OVN gets the switch
-  [[ $1 < $OVN_SERIES ]] || return 0
+await_northd_of() { # await_northd_of SERIES: before a Pod with that older OVN gets the switch
   log "the next Pod has OVN $1: it gets the switch when ovn-northd is no newer, or in $ORDER_TIMEOUT s"
   ovn-sbctl "${TLS[@]}" -t $ORDER_TIMEOUT --no-leader-only --db="$(southbound)" \
     wait-until SB_Global . "options:northd_internal_version<\"$1.~\"" 2>/dev/null
 }
+prepare_flows_for() { python3 -m ovnloom.agent.downgrade "$(ovn_series)" "$1"; } # prepare_flows_for SERIES, which may be empty
 has_flows() { [[ $(ovs-ofctl -t 10 -O OpenFlow13 dump-aggregate br-int "cookie=$1/-1" 2>/dev/null) =~ flow_count=[1-9] ]]; }
 agent_is_old() { has_flows 0x6F766E6C6F6F6D04 && ! has_flows 0x6F766E6C6F6F6D07; } # the cookies of its fragments.py and hairpin.py
 await_current_agent() { # up to 0.3.0, kube-ovn-cni adds its flows to the tables that OVN 25.03 has

@@ -66,6 +66,12 @@ async def test_each_stage_is_in_the_table_that_the_release_names(bed: Bed) -> No
         for mask in masks:
             assert not int(mask, 16) & sum(releases.FREE_FLAGS), mask
 
+        for cookie, table, flow in of_ovn:
+            if "_out_" in stage_of.get(cookie, "") and table == tables[stage_of[cookie]]:
+                assert releases.FREE_IN_EGRESS not in flow, flow
+                may_recirculate = table < pipeline.tables.egress + releases.EGRESS_STAGES_THAT_TRACK
+                assert may_recirculate or "table=" not in flow, flow
+
 
 async def test_with_an_unknown_version_pods_talk_and_the_agent_has_no_flows_there(bed: Bed) -> None:
     """The other version is the real ovn-controller with another number in its file."""
