@@ -61,6 +61,7 @@ def test_the_manual_resolves_a_conflict_with_kubectl(cluster: Cluster, tmp_path:
     before = tag(cluster)
     run(cluster, "kubectl -n kube-system set image daemonset/kube-ovn-cni '*=ovnloom:former'", tmp_path)
     assert "conflict occurred while applying object kube-system/kube-ovn-cni" in cluster.helm(*UPGRADE, check=False)
-    [command] = [block for block in repository.blocks(repository.text("docs/upgrade.md"), "sh") if "--force-conflicts" in block]
+    blocks = repository.blocks(repository.text("docs/upgrade.md"), "sh")
+    [command] = [block for block in blocks if block.startswith("helm upgrade") and "--force-conflicts" in block]
     run(cluster, UNVALIDATED_HELM + command, tmp_path)
     assert tag(cluster) == before
