@@ -209,13 +209,14 @@ def _write_go_mod(tools: Toolchain, release: str) -> Path:
     folder = tools.cache.bin / "sources" / release
     folder.mkdir(parents=True, exist_ok=True)
     go_mod = folder / "go.mod"
-    go_mod.write_text("module ovnloom.example/kubernetes\n")
+    header = "module ovnloom.example/kubernetes"
+    go_mod.write_text(header + "\n")
     listed = json.loads(tools.go(folder, "list", "-mod=mod", "-m", "-json", f"{KUBERNETES}@{release}", logged=False))
     staged = re.findall(r"(k8s\.io/\S+) => \./staging", Path(listed["GoMod"]).read_text())
     library_version = "v0" + release.removeprefix("v1")  # of the libraries that are published from its folder staging
-    lines = [f"go {listed['GoVersion']}", f"require {KUBERNETES} {release}"]
+    lines = [header, f"go {listed['GoVersion']}", f"require {KUBERNETES} {release}"]
     lines += [f"replace {name} => {name} {library_version}" for name in staged]
-    go_mod.write_text(go_mod.read_text() + "\n".join(lines) + "\n")
+    go_mod.write_text("\n".join(lines) + "\n")
     return folder
 
 
