@@ -18,7 +18,7 @@ from tests.e2e.power import set_cable
 pytestmark = pytest.mark.on_demand  # tests/e2e/paths has these rules, and tests/functional/vpc a failover
 
 NAMESPACE, HOST, GATEWAY = "e2e-outside", "172.28.10.253", "172.28.10.254"
-FOR_ONE, FOR_ALL, FOR_PORTS = (f"172.28.10.{number}" for number in range(150, 153))
+FOR_ONE, FOR_ALL, FOR_PORTS, FOR_A_POD = (f"172.28.10.{number}" for number in range(150, 154))
 
 
 def custom(kind: str, name: str, **spec: object) -> Json:
@@ -85,6 +85,39 @@ def test_a_balanced_port_is_changed(outside: Cluster) -> None:
 def test_who_is_seen_by_others(outside: Cluster) -> None:
     """A Pod that asks another one by its address outside."""
     db = outside.pod(NAMESPACE, "db")
+    assert outside.source(db, FOR_ONE) == FOR_ALL
+
+
+def test_a_forwarded_port_is_closed_with_its_rule(outside: Cluster) -> None:
+    ports = {"protocol": "tcp", "externalPort": "90", "internalPort": str(PORT)}
+    outside.create(custom("OvnDnatRule", "e2e-db", ovnEip="e2e-ports", ipName=f"db.{NAMESPACE}", **ports))
+    try:
+        outside.wait("condition=Ready", "ovn-dnat-rules/e2e-db")
+        outside.settle()
+        assert outside.hostname("vlan10", FOR_PORTS, 90) == "db"
+    finally:
+        outside.delete("ovn-dnat-rules", "e2e-db")
+    outside.settle()
+    assert outside.is_blocked("vlan10", curl(FOR_PORTS, 90, seconds=2))
+
+
+@pytest.mark.parametrize("annotation", ["eip", "snat"])
+def test_a_running_pod_gets_an_address_and_gives_it_back(outside: Cluster, annotation: str) -> None:
+    def generated() -> list[Json]:
+        return [one for one in outside.all("ovn-eips,ovn-fips,ovn-snat-rules") if one["metadata"]["name"].startswith("pod")]
+
+    def are_ready() -> bool:
+        return [one.get("status", {}).get("ready") for one in generated()] == [True, True]
+
+    db = outside.pod(NAMESPACE, "db")
+    outside.kubectl("annotate", "pod", "db", "-n", NAMESPACE, f"{ANNOTATION}{annotation}={FOR_A_POD}")
+    outside.eventually(are_ready, "an OvnEip and its rule")
+    outside.settle()
+    assert outside.source(db, FOR_ONE) == FOR_A_POD
+
+    outside.kubectl("annotate", "pod", "db", "-n", NAMESPACE, f"{ANNOTATION}{annotation}-")
+    outside.eventually(lambda: not generated(), "the end of the OvnEip and its rule")
+    outside.settle()
     assert outside.source(db, FOR_ONE) == FOR_ALL
 
 

@@ -139,5 +139,6 @@ def test_every_right_is_used(cluster: Cluster, seldom: None) -> None:
     allowed, used = set(granted(cluster)), set(asked(cluster.plan.logs))
     assert used, "the API server's log is empty"
     used |= {right for right in allowed if right[:2] == ("ovn", "get")}  # `ovnloom explain` reads whatever it is asked about
-    assert sorted(allowed - used - SELDOM.keys()) == []
+    unused = sorted(allowed - used - SELDOM.keys())
+    assert not unused, "\n".join(map(" ".join, unused))
     assert sorted(SELDOM.keys() - allowed) == [], "no longer granted"
