@@ -48,6 +48,8 @@ def kubelet(plan: Plan, node: str) -> str:
         "evictionHard": {"memory.available": "50Mi"},
         "maxPods": 250,
     }
+    if plan.options.has_kubernetes(35):
+        of_container["failCgroupV1"] = False  # the node has the host's cgroups
     if plan.options.has_kubernetes(32):
         of_container |= {"featureGates": {"KubeletCrashLoopBackOffMax": True}, "crashLoopBackOff": {"maxContainerRestartPeriod": "1s"}}
     return json.dumps(
