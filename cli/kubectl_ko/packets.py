@@ -31,14 +31,16 @@ threading.Thread(target=Datagrams(("::", port), Echo).serve_forever, daemon=True
 Stream(("::", port), Echo).serve_forever()
 """
 # Prints each target that it is given, a tab, and why it does not answer: tcp-ADDRESS-PORT, udp-ADDRESS-PORT, or name-NAME to be resolved.
+# kube-proxy refuses connections to a new Service until its next sync, so the attempts are spread over some seconds.
 CLIENT = """
-import socket, sys
+import socket, sys, time
 from concurrent.futures import ThreadPoolExecutor
 def fault_of(target):
     kind, _, rest = target.partition("-")
     address, _, port = rest.rpartition("-")
-    fault = ""
-    for _ in range(3):
+    fault, began = "", time.monotonic()
+    for due in (0, 1.5, 5):
+        time.sleep(max(0, began + due - time.monotonic()))
         try:
             if kind == "name":
                 socket.getaddrinfo(rest, 443)
