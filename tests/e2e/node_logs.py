@@ -43,6 +43,17 @@ def warnings(cluster: Cluster, since: float) -> list[str]:
     return found
 
 
+def drops(cluster: Cluster) -> list[str]:
+    """Returns what the userspace switches have dropped without a warning: at full receive buffers, and after a change of routes."""
+    found = []
+    for node in cluster.plan.containers:
+        sockets = cluster.on(node, "ss", "--packet", "--memory", "--oneline")
+        overflows = re.findall(r"\*:(\S+).*,d([1-9]\d*)\)", sockets)
+        last_changes = [line for _, line in _lines(cluster, node, OF_ROUTES)][-3:]
+        found += [f"{node} dropped at full buffers: {dict(overflows)}. Its last changes of routes:", *last_changes]
+    return found
+
+
 def _lines(cluster: Cluster, node: str, log: str, pattern: str = "") -> Iterator[tuple[float, str]]:
     """Yields the time and the text of each recent line that matches *pattern*."""
     for line in cluster.on(node, "tail", "-n", "5000", log).splitlines():

@@ -75,7 +75,9 @@ def check_paths(site: Site) -> None:
     wrong = [(cases[index], fault) for index, fault in faults.items()]
     wrong += limitations.unlike_the_manual(site, list(zip(cases, outcomes, strict=True)))
     leaks = site.leaks()
-    assert not wrong and not leaks, "\n".join([report(wrong, cases), "on the wire:", *leaks, *node_logs.warnings(site.cluster, began)])
+    assert not wrong and not leaks, "\n".join(
+        [report(wrong, cases), "on the wire:", *leaks, *node_logs.warnings(site.cluster, began), *node_logs.drops(site.cluster)]
+    )
 
     results = [(case, outcome) for case, outcome in zip(cases, outcomes, strict=True) if not case.limitation]
     small = [(case, outcome) for case, outcome in results if not case.request.size]  # a trace knows no sizes
