@@ -12,7 +12,8 @@ import pytest
 from ovnloom.core.kube.names import ANNOTATION
 from ovnloom.sandbox import datacentre
 from ovnloom.sandbox.command import run
-from tests.e2e.cluster import AGNHOST, PORT, Cluster, Json, curl, namespace_spec, pod_spec, subnet_spec, yaml_stream
+from ovnloom.sandbox.plan import management
+from tests.e2e.cluster import AGNHOST, PORT, Cluster, Json, Pod, curl, namespace_spec, pod_spec, subnet_spec, yaml_stream
 from tests.e2e.power import set_cable
 
 pytestmark = pytest.mark.on_demand  # tests/e2e/paths has these rules, and tests/functional/vpc a failover
@@ -101,24 +102,35 @@ def test_a_forwarded_port_is_closed_with_its_rule(outside: Cluster) -> None:
     assert outside.is_blocked("vlan10", curl(FOR_PORTS, 90, seconds=2))
 
 
+@pytest.fixture
+def in_default_vpc(outside: Cluster, namespace: str) -> Iterator[Pod]:
+    """Gives a Pod of the default Vpc, which is connected to the external Subnet meanwhile."""
+    [pod] = outside.run_pods(namespace, pod_spec(namespace, "client", node="node1", image=AGNHOST))
+    patch = ("patch", "vpc", "ovn-cluster", "--type=merge", "-p")
+    outside.kubectl(*patch, json.dumps({"spec": {"enableExternal": True}}))
+    yield pod
+    outside.delete("pod", pod.name, namespace=namespace)
+    outside.kubectl(*patch, json.dumps({"spec": {"enableExternal": False}}))
+
+
 @pytest.mark.parametrize("annotation", ["eip", "snat"])
-def test_a_running_pod_gets_an_address_and_gives_it_back(outside: Cluster, annotation: str) -> None:
+def test_a_running_pod_gets_an_address_and_gives_it_back(outside: Cluster, in_default_vpc: Pod, annotation: str) -> None:
     def generated() -> list[Json]:
         return [one for one in outside.all("ovn-eips,ovn-fips,ovn-snat-rules") if one["metadata"]["name"].startswith("pod")]
 
     def are_ready() -> bool:
         return [one.get("status", {}).get("ready") for one in generated()] == [True, True]
 
-    db = outside.pod(NAMESPACE, "db")
-    outside.kubectl("annotate", "pod", "db", "-n", NAMESPACE, f"{ANNOTATION}{annotation}={FOR_A_POD}")
+    annotate = ("annotate", "pod", in_default_vpc.name, "-n", in_default_vpc.namespace)
+    outside.kubectl(*annotate, f"{ANNOTATION}{annotation}={FOR_A_POD}")
     outside.eventually(are_ready, "an OvnEip and its rule")
     outside.settle()
-    assert outside.source(db, FOR_ONE) == FOR_A_POD
+    assert outside.source(in_default_vpc, FOR_ONE) == FOR_A_POD
 
-    outside.kubectl("annotate", "pod", "db", "-n", NAMESPACE, f"{ANNOTATION}{annotation}-")
+    outside.kubectl(*annotate, f"{ANNOTATION}{annotation}-")
     outside.eventually(lambda: not generated(), "the end of the OvnEip and its rule")
     outside.settle()
-    assert outside.source(db, FOR_ONE) == FOR_ALL
+    assert outside.source(in_default_vpc, FOR_ONE) == management(1)
 
 
 def test_the_cable_of_the_gateway_node_is_pulled(outside: Cluster, record: Callable[[str, object], None]) -> None:
