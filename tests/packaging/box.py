@@ -15,6 +15,7 @@ from ovnloom.sandbox.ready import until
 
 SCRIPTS = Path(__file__).resolve().parents[2] / "deploy" / "image" / "scripts"
 CHECKOUT = SCRIPTS.parents[2]
+CENTRAL = CHECKOUT / "central"
 WITH_SOURCES = ("bash", "-c", 'PYTHONPATH=/opt/ovnloom/src${PYTHONPATH:+:$PYTHONPATH} exec "$@"', "-")  # as in the image
 PATH = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
 PATIENCE = 120.0  # seconds
