@@ -63,6 +63,9 @@ class NodeAgent(Plugin):
 def _port(name: str, mac: str, addresses: str) -> Iterator[HostState]:
     ids = {"iface-id": name, "vendor": VENDOR, "ip": addresses}
     yield OvsPort(BRIDGE, NODE_LINK, "internal", mac, ids)
+    if ":" in addresses:
+        # Before the link is up. While its link-local address is tentative, the node cannot resolve the router for packets that it forwards.
+        yield Sysctl(f"net/ipv6/conf/{NODE_LINK}/accept_dad", "0")
     yield Link(NODE_LINK, mac)
     yield Forwarded(NODE_LINK)
 

@@ -49,6 +49,7 @@ async def test_ovn0_is_as_wanted(bed: Bed) -> None:
     assert (link["address"], link["mtu"], "UP" in link["flags"]) == ("0a:00:00:00:40:02", 1500, True)
     assert {a["local"] for a in link["addr_info"] if a["scope"] == "global"} == {"100.64.0.2", "fd00:100:64::2"}
     await eventually(lambda: "fe80:" in sh("ip", "address", "show", "ovn0", "scope", "link"), "the link-local address that IPv6 needs")
+    assert not sh("ip", "address", "show", "ovn0", "tentative")
     assert "10.16.0.0/16 via 100.64.0.1 dev ovn0" in sh("ip", "route") and "src 192.0.2.2" in sh("ip", "route", "show", "10.16.0.0/16")
     assert "fd00:10:16::/112 via fd00:100:64::1" in sh("ip", "-6", "route")
     assert 'oifname "ovn0" ct status dnat ip saddr @subnets4 masquerade fully-random' in sh("nft", "list", "table", "inet", "ovnloom")
