@@ -10,3 +10,5 @@ echo setuptools | subset pyproject.toml - --output-file deploy/image/python.txt
 # What `./loom up` needs.
 python3 -c 'import tomllib; print(*tomllib.load(open("pyproject.toml", "rb"))["project"]["optional-dependencies"]["sandbox"], "typer", sep="\n")' |
   subset - --output-file sandbox/locks/cluster.txt
+# What tests in a guest need, beside the packages of the image.
+printf '%s\n' hypothesis pytest pytest-asyncio pytest-xdist rich | subset - --output-file sandbox/locks/guest.txt

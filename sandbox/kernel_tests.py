@@ -33,7 +33,12 @@ MORE_TESTS = (
     "tests/functional/nat/test_first_packets.py",
     "tests/functional/flows/test_sampling.py",
 )
-TEST_TOOLS = ("hypothesis", "pytest", "pytest-asyncio", "pytest-xdist", "rich")  # of the extra `dev`
+LOCKS = (CHECKOUT / "deploy/image/python.txt", HERE / "locks/guest.txt")
+INSTALL = """
+python3 -m venv "$0"
+"$0/bin/pip" install --no-cache-dir --no-deps --requirement python.txt --requirement guest.txt
+"$0/bin/pip" install --no-cache-dir --no-deps --no-build-isolation .
+"""
 PASSED_ON = ("OVNLOOM_TESTS", "OVNLOOM_OVN", "CI_NO_SKIP")
 NICS = {"52:54:00:00:00:05": "hubport,hubid=0", "52:54:00:00:00:06": "hubport,hubid=0"}
 # The cache is at the same path as on the host, under a layer in memory.
@@ -53,23 +58,24 @@ def in_debian(cache: Cache, folder: Path, *words: Word) -> list[str]:
 
 def venv_of(cache: Cache) -> Path:
     project = tomllib.loads((CHECKOUT / "pyproject.toml").read_text())["project"]
-    return cache.top / "guests" / f"venv-{key_of(repr(project['dependencies']), repr(project['entry-points']), *TEST_TOOLS)}"
+    locks = [lock.read_text() for lock in LOCKS]
+    return cache.top / "guests" / f"venv-{key_of(project['version'], repr(project['entry-points']), *locks)}"
 
 
 def make_venv(cache: Cache, log: Path) -> None:
-    """The dependencies and entry points of ovnloom, and pytest, for the Python of guests. The code comes by PYTHONPATH."""
+    """Installs the locked dependencies and entry points of ovnloom, and pytest, for the Python of guests. The code comes by PYTHONPATH."""
     venv = venv_of(cache)
     remove_tree(venv)
     project = venv / "project"
     project.mkdir(parents=True)
-    shutil.copy(CHECKOUT / "pyproject.toml", project)
+    for file in (CHECKOUT / "pyproject.toml", *LOCKS):
+        shutil.copy(file, project)
     for name in ("README.md", "LICENSE"):
         (project / name).touch()
     settings = project / "pip.conf"
     settings.touch(0o600)
     settings.write_text(host.pip_configuration(Path(sys.executable)) + f"cert = {host.TRUST}\n")
-    script = 'python3 -m venv "$0" && exec "$0/bin/pip" install --no-cache-dir . "$@"'
-    words = ["env", "-u", "PYTHONPATH", "PATH=/usr/bin", f"PIP_CONFIG_FILE={settings}", "sh", "-c", script, str(venv), *TEST_TOOLS]
+    words = ["env", "-u", "PYTHONPATH", "PATH=/usr/bin", f"PIP_CONFIG_FILE={settings}", "sh", "-ec", INSTALL, str(venv)]
     run(in_debian(cache, project, *words), log=log)
     remove_tree(project)
     (venv / ".complete").touch()

@@ -28,7 +28,8 @@ LOCKED = locked("sandbox/locks/dev.txt")
 
 def test_the_image_has_the_versions_that_are_tested() -> None:
     of_image = locked("deploy/image/python.txt")
-    assert of_image.items() <= LOCKED.items() and locked("sandbox/locks/cluster.txt").items() <= LOCKED.items()
+    for subset in (of_image, locked("sandbox/locks/cluster.txt"), locked("sandbox/locks/guest.txt")):
+        assert subset.items() <= LOCKED.items()
     assert {canonicalize_name(Requirement(text).name) for text in PROJECT["dependencies"]} <= of_image.keys()
 
 
