@@ -5,11 +5,13 @@ from __future__ import annotations
 import json
 import os
 import subprocess
+import time
 from collections.abc import Generator
 from pathlib import Path
 
 import pytest
 
+from ovnloom.sandbox.phases import MESSAGE_LINES
 from ovnloom.sandbox.ready import TooLate
 
 SENDING_PACKETS = {"node", "e2e", "kernel"}  # marks
@@ -38,6 +40,24 @@ def pytest_runtest_makereport(item: pytest.Item, call: pytest.CallInfo[None]) ->
         # xdist carries attributes to the process that writes the file, and adds a suffix to the node id.
         report.failure = {"test": test, "message": call.excinfo.exconly(), "may_try_again": may_try_again(marks, call.excinfo.value)}
     return report
+
+
+class Announcer:
+    """Prints a failure when it happens: the summary may be half an hour away, and by then the cluster is gone."""
+
+    def __init__(self, terminal: pytest.TerminalReporter) -> None:
+        self._terminal = terminal
+
+    @pytest.hookimpl(trylast=True)
+    def pytest_runtest_logreport(self, report: pytest.TestReport) -> None:
+        if failure := getattr(report, "failure", None):
+            beginning = "\n".join(failure["message"].splitlines()[:MESSAGE_LINES])
+            self._terminal.write(f"\n{failure['test']} failed at {time.strftime('%X')}:\n{beginning}\n", flush=True)
+
+
+def pytest_sessionstart(session: pytest.Session) -> None:
+    plugins = session.config.pluginmanager
+    plugins.register(Announcer(plugins.get_plugin("terminalreporter")))
 
 
 def pytest_terminal_summary(terminalreporter: pytest.TerminalReporter, config: pytest.Config) -> None:

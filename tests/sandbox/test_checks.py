@@ -62,6 +62,15 @@ def test_a_second_try_is_printed_with_the_first_failure(tmp_path: Path, mark: st
     assert ("test_late failed first with:\n    AssertionError: the first failure" in output.getvalue()) == passes
 
 
+def test_a_failure_is_printed_before_the_summary(tmp_path: Path, capfd: pytest.CaptureFixture[str]) -> None:
+    file = tmp_path / "test_some.py"
+    file.write_text(FAILS_AT_FIRST.format(mark="node"))
+    run, _ = new_run()
+    run.tests("some tests", str(file))
+    progress, _, _ = capfd.readouterr().out.partition("= FAILURES =")
+    assert "AssertionError: the first failure" in progress
+
+
 def test_a_part_is_missing_until_it_has_passed_on_this_commit(tmp_path: Path) -> None:
     cache, (passed, _), (failed, _) = Cache(tmp_path), new_run(), new_run()
     passed.phase("tests", lambda: True)
