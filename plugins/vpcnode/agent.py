@@ -34,6 +34,9 @@ class VpcNodeAgent(Plugin):
         name = subnet.metadata.name
         device = device_name(name)
         yield OvsPort(BRIDGE, device, "internal", PORT_MAC, {"iface-id": node_port_name(name), "vendor": VENDOR}, temporary=True)
+        if any(block.version == 6 for block in subnet.applied_blocks):
+            # Before the link is up. While its link-local address is tentative, the node cannot resolve pods for replies that it forwards.
+            yield Sysctl(f"net/ipv6/conf/{device}/accept_dad", "0")
         yield Link(device, PORT_MAC)
         yield Forwarded(device)
         yield from _firewall_rules([net.address(service) for service in services.split(",") if service])

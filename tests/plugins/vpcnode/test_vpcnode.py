@@ -12,7 +12,7 @@ from ovnloom.plugins.vpcnode.agent import VpcNodeAgent
 from ovnloom.plugins.vpcnode.model import PORT_MAC, device_name
 from ovnloom.plugins.vpcnode.plugin import VpcNodePlugin
 from ovnloom.sdk.names import REACHED_THROUGH_NODE
-from ovnloom.sdk.node import NftSet, OvsPort, Route
+from ovnloom.sdk.node import Link, NftSet, OvsPort, Route, Sysctl
 from ovnloom.sdk.testing import FakeCluster, node, pod
 
 DNS = {
@@ -87,6 +87,13 @@ def test_the_node_has_a_device_and_a_route_for_the_pod() -> None:
     assert NftSet("services_from_node4", 4, frozenset({"10.96.0.10"})) in values
     cluster.apply(*vpc("blue", mtu=1300))
     assert [value.mtu for value in cluster.pod_state(VpcNodeAgent, "web", "blue") if isinstance(value, Route)] == [1300]
+
+
+def test_the_device_comes_up_without_duplicate_address_detection() -> None:
+    cluster = cluster_of()
+    cluster.apply(*vpc("blue", "fd00:20::/64"), pod("web", "blue", node="n1"))
+    values, device = cluster.pod_state(VpcNodeAgent, "web", "blue"), device_name("blue-1")
+    assert values.index(Sysctl(f"net/ipv6/conf/{device}/accept_dad", "0")) < values.index(Link(device, PORT_MAC))
 
 
 def test_a_block_that_nodes_need_is_left_to_them() -> None:
