@@ -75,7 +75,7 @@ PARTS = (
     Part("sandbox", folders("sandbox")),
     Part("kernel", (*kernel_tests.TESTS, *kernel_tests.MORE_TESTS), without=(*UPLINKS, *OVN_UPGRADE), how="guest"),
     Part("kernel-uplinks", UPLINKS, how="guest"),
-    Part("kernel-ovn-upgrade", OVN_UPGRADE, how="guest"),
+    Part("kernel-ovn-upgrade", (*OVN_UPGRADE, *files("packaging", "older_controller")), how="guest"),
     Part("kernel-ovn-upgrade-26.03", OVN_UPGRADE, how="guest", builds=OVN_26_03),
     Part("kernel-26.03", kernel_tests.TESTS, how="guest", variables=DEFAULT_TESTS, builds=OVN_26_03),
     Part("servers-26.03", folders("functional", "agent"), how="side by side", variables=DEFAULT_TESTS, builds=OVN_26_03),

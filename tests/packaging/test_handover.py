@@ -205,3 +205,23 @@ def test_the_probes_tell_what_is_wrong_and_start_no_program(node: SwitchNode) ->
     controller.write_text("0\n")
     assert (node.probe("ready"), node.probe("live"), node.probe("other")) == ("ovn-controller does not answer\n503", "ok\n200", "404")
     controller.write_text(pid)
+
+
+@pytest.mark.on_demand
+def test_a_burst_overflows_the_receive_buffer_of_a_busy_switch(node: SwitchNode) -> None:
+    """Shows the limitation receive-buffer, and the counter that the manual names."""
+
+    def dropped() -> int:
+        sockets = node.box.run("ss", "--packet", "--memory", "--oneline")
+        return sum(map(int, re.findall(r"\*:pod\b.*,d(\d+)\)", sockets)))
+
+    buffer = int(Path("/proc/sys/net/core/rmem_default").read_text())
+    burst = f"for _ in $(seq {buffer // 500}); do printf %1000s >/dev/udp/10.16.0.1/9; done"
+    assert node.reaches_other_pod()
+    before = dropped()
+    node.box.shell("kill -STOP $(cat /run/openvswitch/ovs-vswitchd.pid)")
+    try:
+        node.box.run(*node.in_pod("bash", "-c", burst))
+    finally:
+        node.box.shell("kill -CONT $(cat /run/openvswitch/ovs-vswitchd.pid)")
+    assert dropped() > before

@@ -3,6 +3,8 @@
 from __future__ import annotations
 
 import json
+import os
+import subprocess
 from pathlib import Path
 
 import pytest
@@ -14,6 +16,7 @@ from tests.packaging.conftest import product_root
 from tests.packaging.switches import MASTERS, SwitchNode, connects, small_cluster
 
 pytestmark = [pytest.mark.ovn, pytest.mark.node, pytest.mark.on_demand]
+DATAPATH = os.environ.get("OVNLOOM_TEST_DATAPATH", "netdev")
 UNREACHABLE = "192.0.2.99"  # no southbound database is there
 
 
@@ -27,7 +30,9 @@ def test_policies_hold_while_the_cache_has_flows_of_the_newer_one(tmp_path: Path
     """That lasts until the revalidators have run, so the test pauses them. OnDelete has the limitation rollback-without-handover."""
     cache, earlier = default_cache(), earlier_product_root()
     make_root(cache, earlier, tmp_path / "build")
-    with small_cluster(product_root(), "netdev", tmp_path, earlier=earlier.path(cache)) as (_, server, client):
+    if DATAPATH == "system":
+        subprocess.run(["modprobe", "-a", "openvswitch", "geneve"], check=True)
+    with small_cluster(product_root(), DATAPATH, tmp_path, earlier=earlier.path(cache)) as (_, server, client):
         first = server.owner
         server.start().wait_started()
         first.end()
