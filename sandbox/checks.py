@@ -15,7 +15,7 @@ from rich.console import Console
 from ovnloom.sandbox import bed, build, guest_disk, host, kernel_tests
 from ovnloom.sandbox.command import MORTAL
 from ovnloom.sandbox.paths import CHECKOUT
-from ovnloom.sandbox.phases import GROUPED, SLOWEST, Run, environment, run_pytest
+from ovnloom.sandbox.phases import GROUPED, REPORTING, SLOWEST, Run, environment, run_pytest
 from ovnloom.sandbox.plan import Kernel, Plan, load_plan
 from ovnloom.sandbox.progress import Board
 
@@ -96,7 +96,7 @@ def start_cluster(plan: Plan, board: Board, *, install: bool) -> None:
 
 
 def run_in_guest(run: Run, *arguments: str, install: bool) -> bool:
-    words = [SLOWEST, *arguments]
+    words = [*REPORTING, *arguments]
     return kernel_tests.run_tests(run.plan, run.board, words, kernel="debian13", install=install, variables=run.variables) == 0
 
 

@@ -23,6 +23,7 @@ FAILED = 1  # pytest's exit code when tests failed; others mean that it could no
 MOST_SECOND_TRIES = 3  # in a phase: more tests do not fail because the machine was busy
 MESSAGE_LINES = 5
 SLOWEST = "--durations=10"
+REPORTING = ("-p", "tests.second_try", SLOWEST)
 # tests/conftest.py says which tests stay together, and which ones are begun first.
 GROUPED = ("--dist=loadgroup", "--no-loadscope-reorder")
 
@@ -78,7 +79,7 @@ class Run:
         parallel = (f"--numprocesses={processes}", *GROUPED) if processes > 1 else ()
         with tempfile.TemporaryDirectory() as folder:
             file = Path(folder, "failures.json")
-            code = run_pytest(self.plan, ["-p", "tests.second_try", f"--failures={file}", SLOWEST, *parallel, *arguments], self.variables)
+            code = run_pytest(self.plan, [*REPORTING, f"--failures={file}", *parallel, *arguments], self.variables)
             if code != FAILED or not file.exists():
                 return code == 0
             failures = [Failure(**failure) for failure in json.loads(file.read_text())]

@@ -7,8 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from ovnloom.sandbox.paths import default_cache
-from ovnloom.sandbox.roots import earlier_product_root, ovn_packages
+from ovnloom.sandbox.roots import ovn_packages
 from tests.packaging.box import wait_for
 from tests.packaging.conftest import product_root
 from tests.packaging.switches import Masters, SwitchNode, connects, small_cluster, traffic
@@ -37,8 +36,7 @@ def test_pods_lose_nothing(tmp_path: Path, members: int) -> None:
     assert ovn_packages().stem != EARLIER, "OVNLOOM_OVN has to name newer packages"
     has_newer_northd = not ovn_packages().stem.startswith(EARLIER)
     subprocess.run(["modprobe", "-a", "openvswitch", "geneve"], check=True)
-    earlier = earlier_product_root().path(default_cache())
-    with small_cluster(product_root(), "system", tmp_path, members, earlier) as (masters, server, client):
+    with small_cluster(product_root(), "system", tmp_path, members, earlier=True) as (masters, server, client):
         earlier_schemas = schemas(masters)
 
         with traffic(client) as lost:

@@ -11,8 +11,11 @@ from contextlib import ExitStack, closing, contextmanager
 from dataclasses import dataclass, field
 from pathlib import Path
 
+from ovnloom.sandbox.paths import default_cache
+from ovnloom.sandbox.roots import earlier_product_root, make_root
 from tests.e2e.stream import Stream
 from tests.packaging.box import PATH, PATIENCE, WITH_EARLIER_OVN, Box, wait_for
+from tests.thorough import FULL
 
 RELEASED = Path(__file__).with_name("released")
 PROBE = (Path(__file__).parents[1] / "e2e/probe.py").read_text()
@@ -103,7 +106,7 @@ class SwitchNode:
     pods: list[SwitchPod] = field(default_factory=list)
 
     def start(self, *, released: bool = False, earlier: bool = False, **more: str) -> SwitchPod:
-        """Another Pod, of a newer template than those before."""
+        """Starts another Pod, of a newer template. *earlier* gives it the OVN of earlier releases, and *released* their scripts too."""
         generation = len(self.pods) + 1
         uid = f"n{self.number}-{generation}"
         env = {"NODE_NAME": f"n{self.number}", "NODE_IPS": ",".join(self.masters), "POD_IPS": f"192.0.2.{self.number}", "PATH": PATH}
@@ -112,7 +115,7 @@ class SwitchNode:
         script = "/tmp/released/start-ovs.sh" if released else "/mnt/start-ovs.sh"
         rights = ("setpriv", CAPABILITIES) if self.datapath == "system" else ()
         with (log := self.logs / uid).open("ab") as out:
-            image = WITH_EARLIER_OVN if earlier else ()
+            image = WITH_EARLIER_OVN if earlier or released else ()
             words = self.box.words((*image, "bash", "-c", CONTAINER, "-", *rights, "bash", script))
             process = subprocess.Popen(words, stdin=subprocess.DEVNULL, stdout=out, stderr=out, env=env)
         self.pods.append(SwitchPod(self.box, uid, process, log))
@@ -196,11 +199,12 @@ def two_nodes(root: Path, datapath: str, logs: Path) -> Iterator[SwitchNode]:
 
 @contextmanager
 def small_cluster(
-    root: Path, datapath: str, logs: Path, members: int = 1, earlier: Path | None = None
+    root: Path, datapath: str, logs: Path, members: int = 1, *, earlier: bool = False
 ) -> Iterator[tuple[Masters, SwitchNode, SwitchNode]]:
-    """With *earlier*, all parts begin with the OVN of that root folder."""
+    """With *earlier*, all parts begin with the OVN of earlier releases, which only the full tier builds."""
+    earlier_root = make_earlier_root(logs / "build") if FULL else None
     with ExitStack() as stack:
-        boxes = [stack.enter_context(closing(Box(root, earlier))) for _ in range(2)]
+        boxes = [stack.enter_context(closing(Box(root, earlier_root))) for _ in range(2)]
         masters = Masters(boxes[0], MASTERS[:members], logs / "central")
         one, two = nodes = [SwitchNode(box, number, datapath, logs, masters.addresses) for number, box in enumerate(boxes, start=1)]
         for link in ("eth0", "tun0"):
@@ -213,10 +217,10 @@ def small_cluster(
         shutil.copytree(RELEASED, two.box.path("/tmp/released"))
         for address in masters.addresses:
             one.box.shell(f"ip address replace {address}/24 dev eth0")
-            masters.start(address, earlier=bool(earlier))
+            masters.start(address, earlier=earlier)
         for address in masters.addresses:
             masters.wait_ready(address)
-        for pod in [node.start(earlier=bool(earlier)) for node in nodes]:
+        for pod in [node.start(earlier=earlier) for node in nodes]:
             pod.wait_started()
         masters.shell(NETWORK)
         for node in nodes:
@@ -225,6 +229,12 @@ def small_cluster(
         wait_for(two.reaches_other_pod)
         wait_for(lambda: connects(two))
         yield masters, one, two
+
+
+def make_earlier_root(log: Path) -> Path:
+    cache, root = default_cache(), earlier_product_root()
+    make_root(cache, root, log)
+    return root.path(cache)
 
 
 def print_logs(logs: Path) -> None:

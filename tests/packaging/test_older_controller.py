@@ -9,8 +9,6 @@ from pathlib import Path
 
 import pytest
 
-from ovnloom.sandbox.paths import default_cache
-from ovnloom.sandbox.roots import earlier_product_root, make_root
 from tests.packaging.box import wait_for
 from tests.packaging.conftest import product_root
 from tests.packaging.switches import MASTERS, SwitchNode, connects, small_cluster
@@ -28,11 +26,9 @@ def refused_connections(node: SwitchNode) -> int:
 @pytest.mark.parametrize("strategy", ["RollingUpdate", "OnDelete"])
 def test_policies_hold_while_the_cache_has_flows_of_the_newer_one(tmp_path: Path, strategy: str) -> None:
     """That lasts until the revalidators have run, so the test pauses them. OnDelete has the limitation rollback-without-handover."""
-    cache, earlier = default_cache(), earlier_product_root()
-    make_root(cache, earlier, tmp_path / "build")
     if DATAPATH == "system":
         subprocess.run(["modprobe", "-a", "openvswitch", "geneve"], check=True)
-    with small_cluster(product_root(), DATAPATH, tmp_path, earlier=earlier.path(cache)) as (_, server, client):
+    with small_cluster(product_root(), DATAPATH, tmp_path, earlier=True) as (_, server, client):
         first = server.owner
         server.start().wait_started()
         first.end()
