@@ -289,7 +289,8 @@ def run_parts(names: list[str], *, install: bool) -> bool:
     plan, failed = plan_of(FULL_TIER_NAME), []
     for name in names or results.missing(plan.cache, list(parts.BY_NAME), results.clean_commit()):
         try:
-            passed = run_recorded(name, plan, partial(parts.run_part, part=parts.BY_NAME[name], install=install))
+            with plan.cache.lock("full-tier"):  # all parts use one cluster name
+                passed = run_recorded(name, plan, partial(parts.run_part, part=parts.BY_NAME[name], install=install))
         except EXPECTED as error:
             print(f"loom: {error}", file=sys.stderr)
             passed = False
