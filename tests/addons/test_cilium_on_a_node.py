@@ -25,6 +25,7 @@ from tests.functional.gateway.test_packets import member, subnet
 
 __all__ = ["a_node", "bed"]
 pytestmark = [pytest.mark.node, pytest.mark.ovn, pytest.mark.kube]
+Built = tuple[Path, dict[str, Path | str]]
 # /proc/sys/kernel is read-only, because the agent would change settings of the whole machine there.
 START = """
 home=$1 debian=$2 shared=$3 root=$1/root; shift 3
@@ -44,6 +45,12 @@ SETTINGS = (
 
 def post(api: ApiServer, path: str, body: dict[str, Any]) -> dict[str, Any]:
     return dict(json.loads(api.request("POST", path, body)))
+
+
+@pytest.fixture(scope="module")
+def built() -> Built:
+    """Builds Cilium. By its scope that happens before the test enters the node's network namespace, where Go can download nothing."""
+    return addons.cilium_files(default_cache())
 
 
 @pytest.fixture
@@ -70,10 +77,10 @@ def api(live: LiveCluster, tmp_path: Path) -> Iterator[ApiServer]:
 
 
 @pytest.fixture
-def chained_list(bed: Bed, api: ApiServer, tmp_path: Path) -> Iterator[dict[str, Any]]:
+def chained_list(built: Built, bed: Bed, api: ApiServer, tmp_path: Path) -> Iterator[dict[str, Any]]:
     """Starts the agent; the CNI configuration that it writes."""
     cache = default_cache()
-    source, files = addons.cilium_files(cache)
+    source, files = built
     for crd in (source / "pkg/k8s/apis/cilium.io/client/crds").glob("*/*.yaml"):
         post(api, "/apis/apiextensions.k8s.io/v1/customresourcedefinitions", yaml.safe_load(crd.read_text()))
     addons.fill(tmp_path / "files", files)
