@@ -207,7 +207,6 @@ def test_the_probes_tell_what_is_wrong_and_start_no_program(node: SwitchNode) ->
     controller.write_text(pid)
 
 
-@pytest.mark.on_demand
 def test_a_burst_overflows_the_receive_buffer_of_a_busy_switch(node: SwitchNode) -> None:
     """Shows the limitation receive-buffer, and the counter that the manual names."""
 
