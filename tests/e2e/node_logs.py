@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import re
+from collections import defaultdict
 from collections.abc import Iterator
 from datetime import datetime
 from typing import TYPE_CHECKING
@@ -14,7 +15,7 @@ OF_CONTROLLER, OF_SWITCH, OF_ROUTES = "/var/log/ovn/ovn-controller.log", "/var/l
 STAMP = re.compile(r"\[?(\d{4}-\d\d-\d\dT[\d:.]+)")  # in UTC
 FAILED_COMMIT = "OVNSB commit failed"
 WARNING = rf"\|(?!timeval)[^|]+\|(WARN|ERR)\||{FAILED_COMMIT}"  # timeval only says that the machine is busy
-MOST_WARNINGS = 10  # of each log
+MOST_WARNINGS = 5  # of each module in each log
 UNCERTAINTY = 1.0  # seconds: a busy node is late both to handle a change and to report a lost datagram
 
 
@@ -38,8 +39,13 @@ def warnings(cluster: Cluster, since: float) -> list[str]:
     found = []
     for node in cluster.plan.nodes:
         for log in (OF_CONTROLLER, OF_SWITCH):
-            recent = [line for moment, line in _lines(cluster, node, log, WARNING) if moment > since]
-            found += [f"{log} of {node}:", *recent[-MOST_WARNINGS:]]
+            by_module = defaultdict(list)
+            for moment, line in _lines(cluster, node, log, WARNING):
+                if moment > since:
+                    by_module[line.split("|")[2]].append(line)
+            found.append(f"{log} of {node}:")
+            for lines in by_module.values():
+                found += lines[-MOST_WARNINGS:]
     return found
 
 

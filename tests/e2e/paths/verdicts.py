@@ -6,7 +6,7 @@ from collections.abc import Sequence
 from datetime import UTC, datetime
 
 from tests.e2e.cluster import IN_A_ROW
-from tests.e2e.paths import model
+from tests.e2e.paths import flow_caches, model
 from tests.e2e.paths.case import Case
 from tests.e2e.paths.probes import HAS_TO_FAIL, HAS_TO_PASS, MAY_BE_LOST, Outcome, Patience
 from tests.e2e.paths.site import Site
@@ -25,17 +25,31 @@ def judge(site: Site, cases: Sequence[Case]) -> tuple[Faults, list[Outcome]]:
     outcomes: dict[int, Outcome] = {}
     for number in range(1, IN_A_ROW + 1):
         chosen = [index for index, case in enumerate(cases) if _is_due(case, number)]
-        outcomes = dict(zip(chosen, ask(site, [cases[index] for index in chosen]), strict=True))
+        outcomes = _ask_in_batches(site, cases, chosen)
         for index, outcome in outcomes.items():
             if fault := cases[index].fault(outcome):
                 faults.setdefault(index, f"{fault} (attempt {number}, {_clock(outcome)})")
-    return faults, list(outcomes.values())
+    return faults, [outcomes[index] for index in range(len(cases))]
 
 
 def ask(site: Site, cases: Sequence[Case], patience: Patience = HAS_TO_PASS, *, one_by_one: bool = False) -> list[Outcome]:
     """Sends each request once. *patience* is for those that are expected to pass."""
     requests = [(case.request, patience if case.passes else HAS_TO_FAIL) for case in cases]
     return site.probes.ask(requests, one_by_one=one_by_one)
+
+
+def _ask_in_batches(
+    site: Site, cases: Sequence[Case], chosen: Sequence[int], patience: Patience = HAS_TO_PASS, *, one_by_one: bool = False
+) -> dict[int, Outcome]:
+    """Sends the cases with the *chosen* indexes once. Those that have to fail come first, and wait for their timeouts together."""
+    in_order = sorted(chosen, key=lambda index: cases[index].passes)
+    outcomes: dict[int, Outcome] = {}
+    for start in range(0, len(in_order), flow_caches.REQUESTS_PER_BATCH):
+        batch = in_order[start : start + flow_caches.REQUESTS_PER_BATCH]
+        answers = ask(site, [cases[index] for index in batch], patience, one_by_one=one_by_one)
+        outcomes.update(zip(batch, answers, strict=True))
+        flow_caches.make_room(site.cluster)
+    return outcomes
 
 
 def _clock(outcome: Outcome) -> str:
@@ -56,12 +70,9 @@ def _send_first_packets(site: Site, cases: Sequence[Case]) -> Faults:
     """
     small = [model.classified(site, case._replace(request=case.request._replace(size=0))) for case in cases]
     chosen = [index for index, case in enumerate(small) if not case.limitation]
-    chosen.sort(key=lambda index: small[index].passes)  # what a policy forbids comes first
-    sent = [small[index] for index in chosen]
-    results = list(zip(sent, ask(site, sent, one_by_one=True), strict=True))
     faults = {}
-    for index, (case, outcome) in zip(chosen, results, strict=True):
-        if fault := case.fault(outcome):
+    for index, outcome in _ask_in_batches(site, small, chosen, one_by_one=True).items():
+        if fault := small[index].fault(outcome):
             faults[index] = f"{fault} (first packet, {_clock(outcome)})"
     return faults
 
@@ -76,7 +87,7 @@ def _discover_mtus(site: Site, cases: Sequence[Case]) -> Faults:
     for number in range(DISCOVERIES):
         if number == DISCOVERIES_IF_FAILING:
             chosen = [index for index in chosen if cases[index].passes]
-        outcomes = dict(zip(chosen, ask(site, [cases[index] for index in chosen], MAY_BE_LOST), strict=True))
+        outcomes = _ask_in_batches(site, cases, chosen, MAY_BE_LOST)
         for index, outcome in outcomes.items():
             if violation := cases[index].violation(outcome):
                 faults.setdefault(index, violation)

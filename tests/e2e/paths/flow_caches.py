@@ -1,0 +1,24 @@
+"""Keeps the test's own load from filling the flow caches of userspace switches: the limitation uncached-fragments.
+
+A request leaves dozens of flows in the caches, for ten seconds. Thousands of requests at full speed would fill them.
+"""
+
+from __future__ import annotations
+
+import re
+
+from tests.e2e.cluster import SYSTEM, Cluster
+
+REQUESTS_PER_BATCH = 200
+USAGE = re.compile(r"\(current (\d+)\).*\(limit (\d+)\)")
+FULLEST = 0.3  # of the limit, before a batch
+
+
+def make_room(cluster: Cluster) -> None:
+    """Empties each cache that has no room for a batch, instead of waiting until its flows expire."""
+    for switch in cluster.all("pod", SYSTEM, "--selector=app=ovs"):
+        if switch["spec"]["nodeName"] not in cluster.plan.containers:
+            continue
+        [(flows, limit)] = USAGE.findall(cluster.in_container(switch, "ovs-appctl", "upcall/show"))
+        if int(flows) > FULLEST * int(limit):
+            cluster.in_container(switch, "ovs-appctl", "revalidator/purge")
