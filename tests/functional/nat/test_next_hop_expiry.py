@@ -46,5 +46,5 @@ async def test_next_hops_in_use_do_not_expire(site: Site) -> None:
         for flow in flows:
             await exchange(flow, 0.5)
         await asyncio.sleep(0.5)
-    has_the_fault = "25.03.0" in site.live.ovn.ovn.run("ovn-controller", "--version")
+    has_the_fault = "25.03.0" in site.live.bed.node.run("ovn-controller", "--version")
     assert [expires(site, *pair) for pair in zip(next_hops, first_bindings, strict=True)] == [False, has_the_fault]
