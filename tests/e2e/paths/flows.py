@@ -28,8 +28,8 @@ def disagreements(site: Site, results: Sequence[tuple[Case, Outcome]], began: fl
     while in_vain < ROUNDS:
         if wrong:
             cases = [case for case, _ in wrong]
-            outcomes = verdicts.ask(site, cases)
-            results = list(zip(cases, outcomes, strict=True))
+            outcomes = verdicts.ask_in_batches(site, cases, range(len(cases)))
+            results = [(cases[index], outcome) for index, outcome in outcomes.items()]
             if faults := [(case, text) for case, outcome in results if (text := case.fault(outcome))]:
                 return faults
         time.sleep(PATIENCE + 1)  # the collector holds a sample for so long

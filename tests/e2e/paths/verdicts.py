@@ -25,7 +25,7 @@ def judge(site: Site, cases: Sequence[Case]) -> tuple[Faults, list[Outcome]]:
     outcomes: dict[int, Outcome] = {}
     for number in range(1, IN_A_ROW + 1):
         chosen = [index for index, case in enumerate(cases) if _is_due(case, number)]
-        outcomes = _ask_in_batches(site, cases, chosen)
+        outcomes = ask_in_batches(site, cases, chosen)
         for index, outcome in outcomes.items():
             if fault := cases[index].fault(outcome):
                 faults.setdefault(index, f"{fault} (attempt {number}, {_clock(outcome)})")
@@ -38,7 +38,7 @@ def ask(site: Site, cases: Sequence[Case], patience: Patience = HAS_TO_PASS, *, 
     return site.probes.ask(requests, one_by_one=one_by_one)
 
 
-def _ask_in_batches(
+def ask_in_batches(
     site: Site, cases: Sequence[Case], chosen: Sequence[int], patience: Patience = HAS_TO_PASS, *, one_by_one: bool = False
 ) -> dict[int, Outcome]:
     """Sends the cases with the *chosen* indexes once. Those that have to fail come first, and wait for their timeouts together."""
@@ -71,7 +71,7 @@ def _send_first_packets(site: Site, cases: Sequence[Case]) -> Faults:
     small = [model.classified(site, case._replace(request=case.request._replace(size=0))) for case in cases]
     chosen = [index for index, case in enumerate(small) if not case.limitation]
     faults = {}
-    for index, outcome in _ask_in_batches(site, small, chosen, one_by_one=True).items():
+    for index, outcome in ask_in_batches(site, small, chosen, one_by_one=True).items():
         if fault := small[index].fault(outcome):
             faults[index] = f"{fault} (first packet, {_clock(outcome)})"
     return faults
@@ -87,7 +87,7 @@ def _discover_mtus(site: Site, cases: Sequence[Case]) -> Faults:
     for number in range(DISCOVERIES):
         if number == DISCOVERIES_IF_FAILING:
             chosen = [index for index in chosen if cases[index].passes]
-        outcomes = _ask_in_batches(site, cases, chosen, MAY_BE_LOST)
+        outcomes = ask_in_batches(site, cases, chosen, MAY_BE_LOST)
         for index, outcome in outcomes.items():
             if violation := cases[index].violation(outcome):
                 faults.setdefault(index, violation)
