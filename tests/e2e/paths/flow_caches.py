@@ -10,8 +10,8 @@ import re
 from tests.e2e.cluster import SYSTEM, Cluster
 
 REQUESTS_PER_BATCH = 200
-USAGE = re.compile(r"\(current (\d+)\).*\(limit (\d+)\)")
-FULLEST = 0.3  # of the limit, before a batch
+CACHED_FLOWS = re.compile(r"\(current (\d+)\)")
+MOST_FLOWS = 3000  # before a batch. The current limit is no guide: a switch divides it by the seconds that a revalidation took
 
 
 def make_room(cluster: Cluster) -> None:
@@ -19,6 +19,6 @@ def make_room(cluster: Cluster) -> None:
     for switch in cluster.all("pod", SYSTEM, "--selector=app=ovs"):
         if switch["spec"]["nodeName"] not in cluster.plan.containers:
             continue
-        [(flows, limit)] = USAGE.findall(cluster.in_container(switch, "ovs-appctl", "upcall/show"))
-        if int(flows) > FULLEST * int(limit):
+        [flows] = CACHED_FLOWS.findall(cluster.in_container(switch, "ovs-appctl", "upcall/show"))
+        if int(flows) > MOST_FLOWS:
             cluster.in_container(switch, "ovs-appctl", "revalidator/purge")
