@@ -37,6 +37,9 @@ touch /tmp/host/cni-conf/01-kube-ovn.conflist /tmp/host/cni-conf/10-other.conf
 touch /tmp/host/cni-bin/kube-ovn /tmp/host/cni-bin/portmap /tmp/host/ovn/ovnnb_db.db
 ln -s /etc/openvswitch /tmp/host/openvswitch; ln -s /run/openvswitch /tmp/host/run-openvswitch; ln -s /run/ovn /tmp/host/run-ovn
 mkdir -p /run/openvswitch/pod-ports; touch /run/openvswitch/pod-ports/abcdef012345_h.json
+touch /run/openvswitch/turns/deleted  # only a Pod that has reached the southbound database leaves this
+mkdir -p /run/openvswitch/connections; touch /run/openvswitch/connections/kube-system.vpc-nat-gw-blue
+(cd /tmp/host/ovn; touch ovnnb_db.db.leaving ovnsb_db.db.part .ovnsb_db.db.part.~lock~ ovnnb_db.db.new-20261218030000)
 nft add table inet ovnloom; nft add table inet other
 nft 'add chain inet other f { type filter hook forward priority 0; policy drop; }'
 nft add rule inet other f iifname ovn0 accept comment '"ovnloom"'; nft add rule inet other f iifname ovn1 accept
@@ -78,6 +81,7 @@ for folder in cni-conf cni-bin openvswitch ovn run-openvswitch run-ovn; do
 done
 touch /tmp/host/cni-bin/kube-ovn
 (cd /tmp/host/ovn; touch ovnnb_db.db .ovnnb_db.db.~lock~ ovnsb_db.db.backup-20261218030000-123)
+touch /tmp/host/ovn/ovnnb_db.db.before-20261218030000  # a restore has told the user that it is kept
 sed 's#^HOST = .*#HOST = Path("/tmp/host")#' /mnt/cleanup-node.py > /tmp/cleanup.py
 """
 

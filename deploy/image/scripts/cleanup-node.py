@@ -24,16 +24,18 @@ TABLE = ("inet", "ovnloom")
 PATIENCE = 60.0  # seconds
 
 PROGRAM = r"(ovsdb-server|ovs-vswitchd|ovn-controller|ovn-northd|ovn[ns]b_db)(\.\d+)?\.(pid|ctl)"
+DATABASE = r"\.db(\.backup-\d+-\d+|\.new-\d+|\.part|\.leaving)?(\.tmp)?(\.~lock~)?"
 FILES = {
     "cni-conf": r"\.?\d+-kube-ovn\.conflist(\.new)?",
     "cni-bin": r"kube-ovn|\.kube-ovn\.new",
     "openvswitch": r"\.?conf\.db(\.tmp)?(\.~lock~)?|system-id\.conf|(node|ca)\.pem(\.new)?",
-    "ovn": r"\.?ovn[ns]b_(db|probe)\.db(\.backup-\d+-\d+)?(\.tmp)?(\.~lock~)?",
-    "ovn/ic": r"\.?ovn_ic_[ns]b_db\.db(\.backup-\d+-\d+)?(\.tmp)?(\.~lock~)?",
+    "ovn": r"\.?ovn[ns]b_(db|probe)" + DATABASE,
+    "ovn/ic": r"\.?ovn_ic_[ns]b_db" + DATABASE,
     "log-ovn": r"(ovn-controller|ovn-northd|ovsdb-server-(nb|sb|nodes))\.log(\.1)?",
     "log-openvswitch": r"(ovs-vswitchd|ovsdb-server)\.log(\.1)?",
     "run-openvswitch": PROGRAM + r"|db\.sock|br-(int|phy|wg)\.(mgmt|snoop)|kube-ovn-daemon\.sock|br-int\.saved(\.new)?|handover",
-    "run-openvswitch/turns": r"owner|next|waiting|request|generation|outcome|restored|started-.*|former-(scripts|settings)",
+    "run-openvswitch/turns": r".*",
+    "run-openvswitch/connections": r".*",
     "run-openvswitch/pinger": r"(health|switch)\.sock",
     "run-openvswitch/pod-ports": r".*\.(json|new)",
     "run-openvswitch/pod-networks": r".*\.(json|new)",
@@ -202,7 +204,8 @@ def main() -> None:
     leave_firewalls()
     for folder in ("ovn", "run-ovn", "run-central", "log-ovn") if shared else (*INSIDE, "log-ovn", "log-openvswitch"):
         remove_files(folder)
-    for folder in ("ovn/ic", *(f"run-openvswitch/{name}" for name in ("pinger", "pod-ports", "pod-networks", "turns"))):
+    own_subfolders = [folder for folder in FILES if "/" in folder]
+    for folder in own_subfolders:
         remove_files(folder)
     print("clean", flush=True)
 
