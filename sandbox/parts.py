@@ -115,9 +115,7 @@ PARTS = (
     Part("cilium-kernel", CILIUM, keyword="kernels", cluster=MIXED),
     *split(
         Part("machines", files("machines", "defaults"), cluster=MACHINES),
-        machines_nic="only_nic",
         machines_reboot="reboot or empty_disk",
-        machines_uninstall="vxlan or uninstall",
     ),
     Part("kubeadm", files("machines", "kubeadm")),
 )
