@@ -25,7 +25,7 @@ from tests.e2e.paths.site import Site, wait_for_removal
 from tests.e2e.paths.table import WayOut, covering, few
 from tests.thorough import FULL, on_demand
 
-BATCHES = 3  # of triples, so that the nodes have room for their Pods
+BATCHES = 5  # of triples, so that the nodes have room for their Pods. Each is a part in sandbox/parts.py
 Batch = tuple[Site, changes.Pairs]
 
 
