@@ -10,6 +10,7 @@ from tests.e2e.paths import flow_caches, model
 from tests.e2e.paths.case import Case
 from tests.e2e.paths.probes import HAS_TO_FAIL, HAS_TO_PASS, MAY_BE_LOST, Outcome, Patience
 from tests.e2e.paths.site import Site
+from tests.thorough import FULL
 
 # Large datagrams that may be lost first: one at each narrower link in either direction, which answers with its MTU.
 DISCOVERIES = 5
@@ -52,7 +53,10 @@ def ask(site: Site, cases: Sequence[Case], patience: Patience = HAS_TO_PASS, *, 
 def ask_in_batches(
     site: Site, cases: Sequence[Case], chosen: Sequence[int], patience: Patience = HAS_TO_PASS, *, one_by_one: bool = False
 ) -> dict[int, Outcome]:
-    """Sends the cases with the *chosen* indexes once. Those that have to fail come first, and wait for their timeouts together."""
+    """Sends the cases with the *chosen* indexes once. In batches, those that have to fail wait for their timeouts together."""
+    if not FULL:  # few enough for one batch
+        answers = ask(site, [cases[index] for index in chosen], patience, one_by_one=one_by_one)
+        return dict(zip(chosen, answers, strict=True))
     in_order = sorted(chosen, key=lambda index: cases[index].passes)
     outcomes: dict[int, Outcome] = {}
     for start in range(0, len(in_order), flow_caches.REQUESTS_PER_BATCH):
@@ -81,6 +85,7 @@ def _send_first_packets(site: Site, cases: Sequence[Case]) -> Faults:
     """
     small = [model.classified(site, case._replace(request=case.request._replace(size=0))) for case in cases]
     chosen = [index for index, case in enumerate(small) if not case.limitation]
+    chosen.sort(key=lambda index: small[index].passes)  # what a policy forbids comes first
     faults = {}
     for index, outcome in ask_in_batches(site, small, chosen, one_by_one=True).items():
         if fault := small[index].fault(outcome):
