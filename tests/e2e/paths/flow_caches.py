@@ -1,6 +1,6 @@
 """Keeps the test's own load from filling the flow caches of userspace switches: the limitation uncached-fragments.
 
-A request leaves dozens of flows in the caches, for ten seconds. Thousands of requests at full speed would fill them.
+A request leaves flows in the caches, for ten seconds. Thousands of requests at full speed would fill them.
 """
 
 from __future__ import annotations
