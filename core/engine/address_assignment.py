@@ -16,7 +16,7 @@ from ovnloom.core.base.errors import Invalid, Retry
 from ovnloom.core.desired.values import AddressLease, AddressRequest
 from ovnloom.core.ipam.address_claims import AddressClaims
 from ovnloom.core.ipam.pools import Pools
-from ovnloom.core.ipam.ports import PORT_TABLE, ROUTER_PORT_TABLE, ports, previous_addresses, router_and_peer, router_mac
+from ovnloom.core.ipam.ports import PORT_TABLE, ROUTER_PORT_TABLE, Port, ports, previous_addresses, router_and_peer, router_mac
 from ovnloom.core.ipam.subnets import Subnets
 from ovnloom.core.kube.kinds import IPS, NODES, PODS, SUBNETS, VPCS
 from ovnloom.core.kube.names import DEFAULT_PROVIDER, OWNER_UID
@@ -40,6 +40,12 @@ if TYPE_CHECKING:
 _CORE_RESOURCES = frozenset(kind.resource for kind in (IPS, NODES, PODS, SUBNETS, VPCS))  # their addresses are restored by other means
 
 Ask = Callable[..., Iterable[HookResult]]
+
+
+class _RequestsToRestore(NamedTuple):
+    recorded: list[tuple[Key, Object, AddressRequest]]  # for addresses that their objects have
+    explicit: list[tuple[Key, Object, AddressRequest]]  # for addresses that their objects only name
+    uids: set[str]  # of objects that request any address, or may do so once the caches are fresh
 
 
 class AddressAssignment:
@@ -71,6 +77,7 @@ class AddressAssignment:
         self._pools = Pools(store.pools, self.claims, find, self._report_refusal)
         self._invalid_subnets: set[str] = set()  # that were valid before this process began
         self.restored = True  # whether the addresses that are in use are known
+        self.unpublished_uids: set[str] = set()  # of objects that had a port at the start, but no record of its addresses
         self.replica: Replica | None = None  # that of the current step
 
     def contributions_changed(self, changes: Changes, *, starting: bool) -> None:
@@ -119,46 +126,58 @@ class AddressAssignment:
     def restore(self) -> None:
         """Restores the leases of all addresses that are in use, before any new address is assigned.
 
-        First those that objects already have, then those that objects request explicitly, then those of ports in the database. This runs
-        once in a full pass, when all Subnets are known.
+        In this order: what objects have recorded, what an earlier leader committed for them and may still be publishing, what objects
+        request explicitly, and what other ports in the database have. This runs once in a full pass, when all Subnets are known.
         """
         self.restored = True
         self._restore_invalid_subnets()
         replica = self.replica
         if replica is not None:
             self._restore_router_ports(replica)
-        for _, key, obj, request in sorted(self._requests_to_restore(), key=lambda found: found[0]):
+        found = self._requests_to_restore()
+        for key, obj, request in found.recorded:
             self.claims.restore(key, obj, request)
-        if replica is not None:
-            self._restore_ports_without_object(replica)
+        in_database = self._unleased_ports(replica) if replica is not None else []
+        self.unpublished_uids = found.uids & {port.uid for port in in_database}
+        self._hold(port for port in in_database if port.uid in self.unpublished_uids)
+        for key, obj, request in found.explicit:
+            self.claims.restore(key, obj, request)
+        self._hold(port for port in in_database if port.name not in self.ipam)
 
     def _restore_router_ports(self, replica: Replica) -> None:
         for uuid in replica.table(ROUTER_PORT_TABLE):
             if row := replica.key_of(ROUTER_PORT_TABLE, uuid):
                 self.router_port_changed(row)
 
-    def _requests_to_restore(self) -> list[tuple[bool, Key, Object, AddressRequest]]:
-        """Returns the requests that name addresses, each with whether its object only wishes for them."""
-        requests: list[tuple[bool, Key, Object, AddressRequest]] = []
+    def _requests_to_restore(self) -> _RequestsToRestore:
+        found = _RequestsToRestore([], [], set())
         marked = dict.fromkeys([*self._queue])
         for key in marked | {key: None for key in self._errors if key.resource not in _CORE_RESOURCES}:
             if (obj := self._find(key)) is None or (key.resource == PODS.resource and key in self.ipam.ports_of):  # after a reconnection
                 continue
             view = self._new_view()
             outcome = collect_requests(partial(self.plugins.fan_out, obj=obj, view=view))
-            for request in outcome.requests if outcome else ():
+            if outcome is None:
+                continue
+            if obj.metadata.uid and (outcome.requests or isinstance(outcome.error, Stale)):
+                found.uids.add(obj.metadata.uid)
+            for request in outcome.requests:
                 if key.resource not in _CORE_RESOURCES and (recorded := _as_recorded(request, obj, view)):
-                    requests.append((False, key, obj, recorded))
+                    found.recorded.append((key, obj, recorded))
                 elif request.addresses and key in marked:
-                    requests.append((not request.recorded, key, obj, request))
-        return requests
+                    requests = found.recorded if request.recorded else found.explicit
+                    requests.append((key, obj, request))
+        return found
 
-    def _restore_ports_without_object(self, replica: Replica) -> None:
+    def _unleased_ports(self, replica: Replica) -> list[Port]:
+        """Returns our ports in the database that have no lease. Releases what was held for ports that are gone."""
         deleted = [port for port in self.claims.ports_without_object if not replica.by_key(RowKey(PORT_TABLE, port))]
         self.claims.release_ports_without_object(deleted)
-        for port in ports(replica, self.ipam.__contains__):
-            if port.ours:
-                self.claims.hold_port_without_object(port.name, port.switch, port.addresses, port.mac, port.uid)
+        return [port for port in ports(replica, self.ipam.__contains__) if port.ours]
+
+    def _hold(self, unleased: Iterable[Port]) -> None:
+        for port in unleased:
+            self.claims.hold_port_without_object(port.name, port.switch, port.addresses, port.mac, port.uid)
 
     def _restore_invalid_subnets(self) -> None:
         """Keeps the addresses of Subnets that are invalid now but were valid before this process began: their pods keep their addresses."""

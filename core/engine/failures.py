@@ -43,8 +43,8 @@ class IncompleteObjects:
     """Objects for which some plugin has not returned yet what it wants since this process began: they wait, are
     invalid, or the plugin fails. Their rows in the database stay.
 
-    Only objects of the first full pass are here, for only they may have rows from an earlier process; and no pods that were never
-    published.
+    Only objects of the first full pass are here, for only they may have rows from an earlier process; and no pods that never got
+    a port.
     """
 
     def __init__(self) -> None:

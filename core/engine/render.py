@@ -245,7 +245,7 @@ class Rendering:
         view = self.view(key)
         # rows that an earlier process wrote for it stay until every plugin has rendered it
         first_rendering = all(plugin == SELECTOR_SETS_PLUGIN for plugin in self._store.plugins_of(key))  # it may be in sets already
-        if self.in_full_pass and first_rendering and not not_allocated(key, obj):
+        if self.in_full_pass and first_rendering and self._may_have_rows(key, obj):
             self.incomplete.add(key, obj.metadata.uid, self.plugins.called_for("desired_state", obj) | {SELECTOR_SETS_PLUGIN})
         self.ignored_fields.report(key, self.report)
         try:
@@ -261,6 +261,10 @@ class Rendering:
             if not view.reads.keys().isdisjoint(self._changed_entries):  # it may not have been their reader yet
                 self.queue.add_first(key)
             self._publisher.status_due(key)
+
+    def _may_have_rows(self, key: Key, obj: Object) -> bool:
+        """Returns false for a pod that has neither annotations nor a port from an earlier leader."""
+        return not not_allocated(key, obj) or obj.metadata.uid in self.addresses.unpublished_uids
 
     def _validate(self, key: Key, obj: Object, view: View, non_blocking: dict[str, list[str]]) -> frozenset[str] | None:
         """Calls ``validate``. Returns ``None`` if *obj* is not rendered now: it is invalid, or a plugin that it needs fails. Its good state

@@ -102,6 +102,7 @@ class Probe:
     def path(self, space: str) -> str:
         if not space.startswith("/") and space not in self.paths:
             self.paths = dict(pods_by_mac())
+            assert space in self.paths, f"a Pod's annotation has the MAC {space}, but no eth0 on its node does"
         return self.paths.get(space, space)
 
     def open(self, space: str, family: int, kind: int, protocol: int = 0) -> socket.socket:
