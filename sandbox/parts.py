@@ -62,7 +62,7 @@ def folders(*names: str) -> tuple[str, ...]:
 
 CONTAINERS, MIXED, MACHINES = Options(), Options(nodes=1, machines=1), Options(nodes=0, machines=2)
 PATHS = folders("e2e/paths")
-TRIPLES = {f"triples_{number}": f"triples-{number}" for number in range(5)}
+TRIPLES = ("triples-0", "triples-1", "triples-2")  # the nodes have no room for all their Pods at once
 ALERTS, WIRE, OUTAGES = (files("e2e", name) for name in ("alerts", "on_the_wire", "outages"))
 FROM_RELEASE, CILIUM = files("upgrade", "from_release"), files("addons", "cilium")
 UPLINKS = files("kernel", "uplinks", "uplink_services")
@@ -97,7 +97,7 @@ PARTS = (
         builds={"OVNLOOM_CONTAINERD": "2"},
     ),
     Part("cluster", folders("e2e"), without=(*PATHS, *ALERTS, *WIRE, *OUTAGES), how="cluster phases", cluster=CONTAINERS),
-    *split(Part("pairs", PATHS, cluster=CONTAINERS), **TRIPLES),
+    *split(Part("pairs", PATHS, cluster=CONTAINERS), **{name: name for name in TRIPLES}),
     Part("alerts", ALERTS, cluster=CONTAINERS),
     Part("gateways", (*WIRE, *OUTAGES), cluster=CONTAINERS),
     Part("specs", how="specs", cluster=CONTAINERS, choice=specs.THE_REST),

@@ -69,7 +69,7 @@ def _loses_large_replies(site: Site, case: Case) -> bool:
     if case.peer == Peer.ITSELF:
         affected = case.way in BY_NAT_GATEWAY and bool(site.snat_warnings(case.server))  # it leaves by a rule of OVN
     else:
-        ways = BY_NAT_GATEWAY | FLOATING if site.userspace else {WayIn.DISTRIBUTED_FIP}
+        ways = EXTERNAL if site.userspace else {WayIn.DISTRIBUTED_FIP}
         affected = case.peer == Peer.TRANSLATED_POD and case.way in ways
     return affected and _has_smaller_mtu(site, _client_behind_snat(site, case))
 
@@ -83,9 +83,9 @@ def _of_userspace(site: Site, case: Case) -> Limitation | None:
     way, peer, target = case.way, case.peer, case.server.target
     if peer == Peer.TRANSLATED_POD and way in BY_ROUTER - FLOATING:
         has_snat = target.way_out in (WayOut.SNAT, WayOut.SNAT_RULE, WayOut.SOURCE_ROUTE)
-        if case.request.size == LARGE[Mtu.USUAL] or (has_snat and target.host == Host.GATEWAY):
+        if has_snat and (case.request.size or target.host == Host.GATEWAY):
             return RECIRCULATION
-    if (peer, way) == (Peer.ITSELF, WayIn.DISTRIBUTED_FIP) and target.place in CUSTOM_VPCS:
+    if (peer, way) == (Peer.ITSELF, WayIn.DISTRIBUTED_FIP) and target.place in CUSTOM_VPCS and target.way_out != WayOut.NAT_GATEWAY:
         return FIRST_UDP_HAIRPIN if case.request.protocol == "udp" else DISTRIBUTED_FIP_HAIRPIN
     return _of_large_datagrams(site, case) if case.request.size else None
 

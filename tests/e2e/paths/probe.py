@@ -132,6 +132,12 @@ class Probe:
                         request = struct.pack("!HHBBH6s4s6x4s", 1, 0x0800, 6, 4, 1, mac, *[socket.inet_aton(address)] * 2)
                         sock.sendto(request, (interface, 0x0806, 0, 0, b"\xff" * 6))
 
+    async def keep_path_mtus(self, spaces: list[str], seconds: int) -> None:
+        for space in spaces:
+            with entered(self.path(space)):
+                for family in ("ipv4", "ipv6"):
+                    Path(f"/proc/sys/net/{family}/route/mtu_expires").write_text(str(seconds))
+
     async def serve(self, servers: list[tuple[str, str, str, int]]) -> None:
         for name, space, address, port in servers:
             for protocol in ("tcp", "udp") if port else ("icmp",):

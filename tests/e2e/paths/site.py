@@ -15,7 +15,8 @@ from ovnloom.sandbox import network as wires
 from ovnloom.sandbox.command import CommandFailed, run
 from ovnloom.sandbox.plan import GATEWAY, OUTSIDE, VLANS, in_vlan, in_vlan6
 from ovnloom.sandbox.ready import TooLate
-from tests.e2e.cluster import Cluster, Json, pod_of
+from ovnloom.sdk.names import CONFIGURED_BY
+from tests.e2e.cluster import SYSTEM, Cluster, Json, pod_of
 from tests.e2e.interfaces import hot_plug
 from tests.e2e.paths.network import (
     CLOSED_PORT,
@@ -36,6 +37,7 @@ from tests.e2e.paths.table import BY_NODE, Host, Place, Policy, WayIn, WayOut
 
 PODS_CPU_WEIGHT = "/sys/fs/cgroup/kubepods.slice/cpu.weight"
 WITHOUT_READY = ("Namespace", "NetworkAttachmentDefinition", "Vlan", "Service")
+DEFAULT_MTU_EXPIRES, LONGER_MTU_EXPIRES = 600, 3600  # seconds
 Item = TypeVar("Item")
 
 
@@ -128,6 +130,7 @@ class Site:
             self._serve()  # before health checks begin: a backend that has failed them needs a minute to come back
             self.create_at_once(network.rules)
             self.wait_until_ready(network.rules)
+            self._keep_path_mtus(undo)
             self.read_fronts()
             self._read_annotated_addresses()
             for node in cluster.plan.machines:  # emulated, the kubelet takes so much CPU from the switch that BFD sessions flap
@@ -254,6 +257,15 @@ class Site:
         for server in self.servers:
             if server.target.way_out in (WayOut.EIP, WayOut.SNAT):
                 server.outside = by_family_of(next(eip for eip in eips if set(server.outside.values()) <= set(eip)))
+
+    def _keep_path_mtus(self, undo: ExitStack) -> None:
+        """Makes path MTUs outlast the tests. When one expires, its rediscovery costs a datagram, on any network."""
+        hosts = [*map(self.node, self.network.nodes), *map(self.host, self.vlans), self.routed_host]
+        undo.callback(self.probes.keep_path_mtus, hosts, DEFAULT_MTU_EXPIRES)
+        manifests = self.cluster.all("pod", NAMESPACE)
+        manifests += [pod for pod in self.cluster.all("pod", SYSTEM) if CONFIGURED_BY in pod["metadata"].get("annotations", {})]  # gateways
+        pods = [End(pod.name, pod.node, pod.mac, pod.addresses) for pod in map(pod_of, manifests)]
+        self.probes.keep_path_mtus([*hosts, *pods], LONGER_MTU_EXPIRES)
 
     def _serve(self) -> None:
         ports = [(self.host(vlan), port) for vlan in self.vlans for port in (0, PORT)]

@@ -13,6 +13,7 @@ from random import Random
 
 import pytest
 
+from ovnloom.sandbox.parts import TRIPLES
 from tests.e2e import node_logs
 from tests.e2e.cluster import Cluster
 from tests.e2e.paths import changes, flows, limitations, policies, traces, verdicts
@@ -25,15 +26,14 @@ from tests.e2e.paths.site import Site, wait_for_removal
 from tests.e2e.paths.table import WayOut, covering, few
 from tests.thorough import FULL, on_demand
 
-BATCHES = 5  # of triples, so that the nodes have room for their Pods. Each is a part in sandbox/parts.py
 Batch = tuple[Site, changes.Pairs]
 
 
-@pytest.fixture(scope="module", params=["pairs", *(f"triples-{number}" for number in range(BATCHES) if FULL)])
+@pytest.fixture(scope="module", params=["pairs", *(TRIPLES if FULL else ())])
 def batch(cluster: Cluster, request: pytest.FixtureRequest) -> Iterator[Batch]:
     cluster.alone()
     wait_for_removal(cluster)
-    pods = covering(2) if request.param == "pairs" else covering(3)[int(request.param[-1]) :: BATCHES]
+    pods = covering(2) if request.param == "pairs" else covering(3)[TRIPLES.index(request.param) :: len(TRIPLES)]
     pods = few() if cluster.plan.machines and request.param == "pairs" and not FULL else pods
     network = Network([target for targets in pods for target in targets], cluster.families, cluster.plan.nodes)
     pairs = changes.add_twins(network)
@@ -41,34 +41,45 @@ def batch(cluster: Cluster, request: pytest.FixtureRequest) -> Iterator[Batch]:
         yield site, pairs
 
 
-def cases_to_ask(site: Site) -> list[Case]:
-    """All on demand. Otherwise all that a policy forbids, and enough others that all values meet that can, by ``meetings``."""
+@pytest.fixture
+def strength(request: pytest.FixtureRequest) -> int | None:
+    """Returns how many values meet in the cases that are sent. ``None``: all cases are sent."""
+    if request.node.callspec.params["batch"] in TRIPLES:
+        return 3
+    return None if FULL else 2
+
+
+def cases_to_ask(site: Site, strength: int | None) -> list[Case]:
+    """Returns all cases that a policy forbids, and enough others that all values meet that can, by ``meetings``."""
     cases = all_cases(site)
+    cases = Random(0).sample(cases, len(cases))
+    if strength is None:
+        return cases
     met: dict[Limitation | None, set[tuple[str, ...]]] = defaultdict(set)
     chosen = []
-    for case in Random(0).sample(cases, len(cases)):
-        added = meetings(site, case) - met[case.limitation]
-        if FULL or added or not case.sources:
+    for case in cases:
+        added = meetings(site, case, strength) - met[case.limitation]
+        if added or not case.sources:
             met[case.limitation] |= added
             chosen.append(case)
     return chosen
 
 
-def meetings(site: Site, case: Case) -> set[tuple[str, ...]]:
-    """Returns what *case* covers: each pair of its values, its server's rules, and its path with its protocol or its policy.
+def meetings(site: Site, case: Case, strength: int) -> set[tuple[str, ...]]:
+    """Returns what *case* covers: each pair or triple of its values, its server's rules, and its path with its protocol or its policy.
 
-    Of a known failure only the path counts, which is its way in and its kind of client.
+    In the default tier only the path of a known failure counts, which is its way in and its kind of client.
     """
     way, peer, _, protocol, *_ = values(case)
-    if case.limitation:
+    if case.limitation and not FULL:
         return {(way, peer)}
     variant = case.server.target.policy if site.with_policies else protocol
-    return {*combinations(values(case), 2), (case.server.name, way), (way, peer, variant)}
+    return {*combinations(values(case), strength), (case.server.name, way), (way, peer, variant)}
 
 
-def check_paths(site: Site) -> None:
+def check_paths(site: Site, strength: int | None) -> None:
     """Fails for a case that is wrong once, or about which a trace or the flows say something else."""
-    cases = cases_to_ask(site)
+    cases = cases_to_ask(site, strength)
     site.settle()
     began = time.time()
     faults, outcomes = verdicts.judge(site, cases)
@@ -91,9 +102,9 @@ def follow_changes(site: Site, pairs: changes.Pairs) -> dict[str, float]:
     return found.delays
 
 
-def test_requests_and_replies_arrive(batch: Batch) -> None:
+def test_requests_and_replies_arrive(batch: Batch, strength: int | None) -> None:
     site, _ = batch
-    check_paths(site)
+    check_paths(site, strength)
 
 
 def test_open_connections_follow_a_change(batch: Batch) -> None:
@@ -113,11 +124,11 @@ def test_policies_end_open_flows_and_stay_closed_while_edited(batch: Batch) -> N
     assert not wrong, report(wrong, all_cases(site))
 
 
-def test_they_arrive_under_policies(batch: Batch) -> None:
+def test_they_arrive_under_policies(batch: Batch, strength: int | None) -> None:
     site, _ = batch
     if not site.with_policies:
         site.add_policies()
-    check_paths(site)
+    check_paths(site, strength)
 
 
 @on_demand

@@ -15,7 +15,6 @@ from tests.thorough import FULL
 # Large datagrams that may be lost first: one at each narrower link in either direction, which answers with its MTU.
 DISCOVERIES = 5
 DISCOVERIES_IF_FAILING = 3
-CASES_PER_DISCOVERY = 4000  # their rounds have to end within ten minutes, after which Linux forgets a path MTU
 Faults = dict[int, str]  # by the index of the case
 
 
@@ -23,17 +22,7 @@ def judge(site: Site, cases: Sequence[Case]) -> tuple[Faults, list[Outcome]]:
     """Returns the first fault of each wrong case, and the outcomes of the last round."""
     faults = _send_first_packets(site, cases)
     site.settle()  # the flows for the next hops that routers have resolved: see the limitation first-fragments
-    outcomes: list[Outcome] = []
-    for start in range(0, len(cases), CASES_PER_DISCOVERY):
-        later_faults, last_round = _send_rounds(site, cases[start : start + CASES_PER_DISCOVERY])
-        outcomes += last_round
-        for index, fault in later_faults.items():
-            faults.setdefault(start + index, fault)
-    return faults, outcomes
-
-
-def _send_rounds(site: Site, cases: Sequence[Case]) -> tuple[Faults, list[Outcome]]:
-    faults = _discover_mtus(site, cases)
+    faults = _discover_mtus(site, cases) | faults
     outcomes: dict[int, Outcome] = {}
     for number in range(1, IN_A_ROW + 1):
         chosen = [index for index, case in enumerate(cases) if _is_due(case, number)]
