@@ -50,6 +50,11 @@ def ip(*words: str) -> None:
     subprocess.run(["ip", *words], check=True)
 
 
+def set_mtu_expires(seconds: int) -> None:
+    for family in ("ipv4", "ipv6"):
+        Path(f"/proc/sys/net/{family}/route/mtu_expires").write_text(str(seconds))
+
+
 def mac_of(interface: str) -> bytes:
     with socket.socket() as sock:
         return fcntl.ioctl(sock, SIOCGIFHWADDR, struct.pack("256s", interface.encode()))[18:24]
@@ -135,8 +140,7 @@ class Probe:
     async def keep_path_mtus(self, spaces: list[str], seconds: int) -> None:
         for space in spaces:
             with entered(self.path(space)):
-                for family in ("ipv4", "ipv6"):
-                    Path(f"/proc/sys/net/{family}/route/mtu_expires").write_text(str(seconds))
+                set_mtu_expires(seconds)
 
     async def serve(self, servers: list[tuple[str, str, str, int]]) -> None:
         for name, space, address, port in servers:
