@@ -79,13 +79,18 @@ def _has_smaller_mtu(site: Site, server: Server) -> bool:
     return any(other.vpc is server.vpc and other.target.mtu == Mtu.SMALLER for other in site.servers)
 
 
+def _has_load_balancer(site: Site, server: Server) -> bool:
+    """Returns whether the router of the Vpc of *server* has one."""
+    return any(other.vpc is server.vpc and other.target.way_in in BY_ROUTER - FLOATING for other in site.servers)
+
+
 def _of_userspace(site: Site, case: Case) -> Limitation | None:
     way, peer, target = case.way, case.peer, case.server.target
     if peer == Peer.TRANSLATED_POD and way in BY_ROUTER - FLOATING:
         has_snat = target.way_out in (WayOut.SNAT, WayOut.SNAT_RULE, WayOut.SOURCE_ROUTE)
         if has_snat and (case.request.size or target.host == Host.GATEWAY):
             return RECIRCULATION
-    if (peer, way) == (Peer.ITSELF, WayIn.DISTRIBUTED_FIP) and target.place in CUSTOM_VPCS and target.way_out != WayOut.NAT_GATEWAY:
+    if (peer, way) == (Peer.ITSELF, WayIn.DISTRIBUTED_FIP) and target.place in CUSTOM_VPCS and not _has_load_balancer(site, case.server):
         return FIRST_UDP_HAIRPIN if case.request.protocol == "udp" else DISTRIBUTED_FIP_HAIRPIN
     return _of_large_datagrams(site, case) if case.request.size else None
 

@@ -50,9 +50,11 @@ def ip(*words: str) -> None:
     subprocess.run(["ip", *words], check=True)
 
 
-def set_mtu_expires(seconds: int) -> None:
-    for family in ("ipv4", "ipv6"):
-        Path(f"/proc/sys/net/{family}/route/mtu_expires").write_text(str(seconds))
+def write_sysctls(values: dict[str, int]) -> None:
+    for pattern, value in values.items():
+        for path in Path("/proc/sys").glob(pattern):
+            with suppress(FileNotFoundError):  # its device is gone
+                path.write_text(str(value))
 
 
 def mac_of(interface: str) -> bytes:
@@ -137,10 +139,10 @@ class Probe:
                         request = struct.pack("!HHBBH6s4s6x4s", 1, 0x0800, 6, 4, 1, mac, *[socket.inet_aton(address)] * 2)
                         sock.sendto(request, (interface, 0x0806, 0, 0, b"\xff" * 6))
 
-    async def keep_path_mtus(self, spaces: list[str], seconds: int) -> None:
+    async def set_sysctls(self, spaces: list[str], values: dict[str, int]) -> None:
         for space in spaces:
             with entered(self.path(space)):
-                set_mtu_expires(seconds)
+                write_sysctls(values)
 
     async def serve(self, servers: list[tuple[str, str, str, int]]) -> None:
         for name, space, address, port in servers:

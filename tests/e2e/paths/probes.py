@@ -95,8 +95,8 @@ class Probes:
         sockets = {(end.name, end.space, address, port): end for end, port in ports for address in end.addresses.values()}
         self._spread("serve", ((end, words) for words, end in sockets.items()))
 
-    def keep_path_mtus(self, ends: Iterable[End], seconds: int) -> None:
-        self._spread("keep_path_mtus", ((end, end.space) for end in ends), seconds)
+    def set_sysctls(self, ends: Iterable[End], values: Mapping[str, int]) -> None:
+        self._spread("set_sysctls", ((end, end.space) for end in ends), values)
 
     def claim(self, end: End, interface: str) -> None:
         self._call(end.machine, "claim", end.space, interface, [*end.addresses.values()])

@@ -37,7 +37,8 @@ from tests.e2e.paths.table import BY_NODE, Host, Place, Policy, WayIn, WayOut
 
 PODS_CPU_WEIGHT = "/sys/fs/cgroup/kubepods.slice/cpu.weight"
 WITHOUT_READY = ("Namespace", "NetworkAttachmentDefinition", "Vlan", "Service")
-DEFAULT_MTU_EXPIRES, LONGER_MTU_EXPIRES = 600, 3600  # seconds
+# Linux's defaults, in seconds. IPv6 also forgets a path MTU together with the neighbour entry of its gateway.
+PATH_MTU_LIFETIMES = {"net/ipv[46]/route/mtu_expires": 600, "net/ipv6/neigh/*/gc_stale_time": 60}
 Item = TypeVar("Item")
 
 
@@ -261,11 +262,11 @@ class Site:
     def _keep_path_mtus(self, undo: ExitStack) -> None:
         """Makes path MTUs outlast the tests. When one expires, its rediscovery costs a datagram, on any network."""
         hosts = [*map(self.node, self.network.nodes), *map(self.host, self.vlans), self.routed_host]
-        undo.callback(self.probes.keep_path_mtus, hosts, DEFAULT_MTU_EXPIRES)
+        undo.callback(self.probes.set_sysctls, hosts, PATH_MTU_LIFETIMES)
         manifests = self.cluster.all("pod", NAMESPACE)
         manifests += [pod for pod in self.cluster.all("pod", SYSTEM) if CONFIGURED_BY in pod["metadata"].get("annotations", {})]  # gateways
         pods = [End(pod.name, pod.node, pod.mac, pod.addresses) for pod in map(pod_of, manifests)]
-        self.probes.keep_path_mtus([*hosts, *pods], LONGER_MTU_EXPIRES)
+        self.probes.set_sysctls([*hosts, *pods], dict.fromkeys(PATH_MTU_LIFETIMES, 3600))
 
     def _serve(self) -> None:
         ports = [(self.host(vlan), port) for vlan in self.vlans for port in (0, PORT)]
