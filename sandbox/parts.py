@@ -62,7 +62,7 @@ def folders(*names: str) -> tuple[str, ...]:
 
 CONTAINERS, MIXED, MACHINES = Options(), Options(nodes=1, machines=1), Options(nodes=0, machines=2)
 PATHS = folders("e2e/paths")
-TRIPLES = ("triples-0", "triples-1", "triples-2")  # the nodes have no room for all their Pods at once
+TRIPLES = ("triples-0", "triples-1", "triples-2", "triples-3")  # each has about as many Pods as the pairs
 ALERTS, WIRE, OUTAGES = (files("e2e", name) for name in ("alerts", "on_the_wire", "outages"))
 FROM_RELEASE, CILIUM = files("upgrade", "from_release"), files("addons", "cilium")
 UPLINKS = files("kernel", "uplinks", "uplink_services")

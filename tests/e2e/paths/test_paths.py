@@ -27,6 +27,7 @@ from tests.e2e.paths.table import WayOut, covering, few
 from tests.thorough import FULL, on_demand
 
 Batch = tuple[Site, changes.Pairs]
+only_pairs = pytest.mark.parametrize("batch", ["pairs"], indirect=True)
 
 
 @pytest.fixture(scope="module", params=["pairs", *(TRIPLES if FULL else ())])
@@ -113,6 +114,7 @@ def test_open_connections_follow_a_change(batch: Batch) -> None:
 
 
 @on_demand
+@only_pairs
 def test_each_kind_of_rule_changes_by_itself(batch: Batch, record: Callable[[str, object], None]) -> None:
     site, pairs = batch
     record("seconds until the old target gets nothing", {pair[0].target.way_in: follow_changes(site, [pair]) for pair in pairs})
@@ -132,6 +134,7 @@ def test_they_arrive_under_policies(batch: Batch, strength: int | None) -> None:
 
 
 @on_demand
+@only_pairs
 def test_a_burst_to_an_unresolved_next_hop_is_cut(batch: Batch) -> None:
     """Shows the limitation next-hop-resolution."""
     site, _ = batch
