@@ -10,7 +10,7 @@ from ovnloom.plugins.subnet.candidates import candidate_subnets
 from ovnloom.plugins.subnet.machines import require_own_port
 from ovnloom.plugins.subnet.model import reserved_addresses
 from ovnloom.plugins.subnet.owners import stateful_set_of
-from ovnloom.sdk import IPS, SUBNETS, VPCS, AddressRequest, Invalid, NotYet, Pod, Subnet, UnsupportedFields, View, net, shown
+from ovnloom.sdk import IPS, SUBNETS, VPCS, AddressRequest, Invalid, Ip, NotYet, Pod, Subnet, UnsupportedFields, View, net, shown
 from ovnloom.sdk.attachments import Attachment, with_selected_addresses
 from ovnloom.sdk.names import (
     ALLOCATED,
@@ -22,6 +22,7 @@ from ovnloom.sdk.names import (
     MAC_ADDRESS,
     OWNER_UID,
     annotation_for,
+    in_ovn,
     machine_of,
     pod_or_vm_uid,
     port_of,
@@ -64,16 +65,30 @@ def _recorded_request(pod: Pod, port: str, provider: str, view: View) -> Address
     annotations, uid, sticky = pod.metadata.annotations, pod_or_vm_uid(pod.metadata), _is_sticky(pod)
     if (lease := view.lease(port)) and lease.uid == uid:
         return AddressRequest(port, (lease.subnet,), lease.addresses, lease.mac, recorded=True, sticky=sticky, provider=provider)
-    if annotations.get(ALLOCATED) != "true" or (ip := view.get(IPS, port)) is None:
+    if (ip := _own_ip_object(pod, port, provider, view)) is None:
         return None
     recorded = ip.spec
-    same = recorded.ip_address == annotations.get(IP_ADDRESS) and recorded.subnet == annotations.get(LOGICAL_SWITCH, recorded.subnet)
-    if not same or ip.metadata.annotations.get(OWNER_UID, uid) != uid:
-        return None
     addresses = tuple(filter(None, recorded.ip_address.split(",")))
     mac = recorded.mac_address or read_mac(annotations.get(MAC_ADDRESS, ""))
     field = f"annotation {annotation_for(provider, IP_ADDRESS)}"
     return AddressRequest(port, (recorded.subnet,), addresses, mac, field, recorded=True, sticky=sticky, provider=provider)
+
+
+def _own_ip_object(pod: Pod, port: str, provider: str, view: View) -> Ip | None:
+    """Returns the IP object that records the addresses of *pod*.
+
+    Outside OVN no port does. There it counts even before the annotations, which an earlier leader may still be writing.
+    """
+    annotations, uid = pod.metadata.annotations, pod_or_vm_uid(pod.metadata)
+    is_annotated = annotations.get(ALLOCATED) == "true"
+    if in_ovn(provider) and not is_annotated:
+        return None
+    if (ip := view.get(IPS, port)) is None:
+        return None
+    if not is_annotated:
+        return ip if ip.metadata.annotations.get(OWNER_UID) == uid else None
+    same = ip.spec.ip_address == annotations.get(IP_ADDRESS) and ip.spec.subnet == annotations.get(LOGICAL_SWITCH, ip.spec.subnet)
+    return ip if same and ip.metadata.annotations.get(OWNER_UID, uid) == uid else None
 
 
 def _is_sticky(pod: Pod) -> bool:

@@ -11,6 +11,7 @@ from typing import Any
 
 import msgspec
 import pytest
+from msgspec.structs import replace
 
 from ovnloom.core.kube.attachments import interfaces_of
 from ovnloom.core.kube.names import DEFAULT_NETWORK, NETWORKS, port_of
@@ -18,7 +19,7 @@ from ovnloom.plugins.node.plugin import NodePlugin
 from ovnloom.plugins.node.settings import NodeConfig
 from ovnloom.plugins.subnet.plugin import SubnetPlugin
 from ovnloom.plugins.vpc.plugin import VpcPlugin
-from ovnloom.sdk import IPS, NETWORK_ATTACHMENT_DEFINITIONS, PODS, STATEFULSETS, SUBNETS, ClusterConfig, Ip, RowKey, Subnet
+from ovnloom.sdk import IPS, NETWORK_ATTACHMENT_DEFINITIONS, PODS, STATEFULSETS, SUBNETS, ClusterConfig, Ip, Key, RowKey, Subnet
 from ovnloom.sdk.testing import FakeCluster, node, pod
 
 SCENES: Mapping[str, list[dict[str, Any]]] = json.loads(
@@ -323,6 +324,20 @@ def test_the_address_of_a_macvlan_stays_with_its_pod(lan: FakeCluster, networks:
     assert "net1" not in addresses(lan, "db")
     lan.delete(PODS, "web", "default")
     assert addresses(lan, "db")["net1"] == "172.20.0.2" and lan.engine.ipam.count("lan") == 1
+
+
+@pytest.mark.parametrize("sees_ip_object", [True, False], ids=["stays", "the limitation failover-ipam-only"])
+def test_the_address_of_a_macvlan_in_a_failover(lan: FakeCluster, sees_ip_object: bool) -> None:
+    """No port records it, and the annotations of the former leader are still on their way."""
+    lan.apply(in_networks("former", "lan"))
+    lan.apply(in_networks("web", "lan"))
+    lan.delete(PODS, "former", "default")
+    before = addresses(lan)
+    held = lan.get(PODS, "web", "default")
+    lan.caches[PODS.resource].upsert(replace(held, metadata=replace(held.metadata, annotations={NETWORKS: "lan"}, resource_version="")))
+    if not sees_ip_object:
+        lan.caches[IPS.resource].remove(Key(IPS.resource, "", "web.default.lan.default"))
+    assert (addresses(lan.restarted()) == before) is sees_ip_object
 
 
 def test_annotations_alone_keep_no_address(lan: FakeCluster) -> None:
