@@ -24,6 +24,8 @@ SMALLER_MTU_UDP = Limitation("smaller-mtu-udp", request_arrives=False, warning="
 DAMAGED_MTU = SMALLER_MTU_UDP._replace(always=False)
 # The client's node fragments them to fit once it has learned the path MTU from a datagram of its own.
 THROUGH_A_NODE = SMALLER_MTU_UDP._replace(always=False)
+# OVN balances a NodePort with Local for the Pods on that node. They may have learned the path MTU to the node at another of its ports.
+AT_ITS_OWN_NODE = SMALLER_MTU_UDP._replace(always=False)
 
 
 def limitation_of(site: Site, case: Case) -> Limitation | None:
@@ -102,6 +104,9 @@ def _of_large_datagrams(site: Site, case: Case) -> Limitation | None:
     if target.way_in == WayIn.DISTRIBUTED_FIP and way != WayIn.ADDRESS and from_outside and not is_ipv6:
         return DISTRIBUTED_FIP_FRAGMENTS
     if target.mtu == Mtu.SMALLER:
+        on_its_node = peer in PODS_OF_ITS_VPC and case.request.client.machine == case.server.pod.node
+        if is_ipv6 and on_its_node and way == WayIn.LOCAL_NODE_PORT:
+            return AT_ITS_OWN_NODE
         balanced = peer in PODS_OF_ITS_VPC and way in BY_ROUTER | {WayIn.CLUSTER_IP, WayIn.SWITCH_LB}
         translated = peer == Peer.TRANSLATED_POD and way in EXTERNAL
         return DAMAGED_MTU if is_ipv6 and (balanced or translated) else None

@@ -98,8 +98,17 @@ def check_paths(site: Site, strength: int | None) -> None:
 
 
 def follow_changes(site: Site, pairs: changes.Pairs) -> dict[str, float]:
+    began = time.time()
     found = changes.run(site, pairs)
-    assert not found.wrong and not found.leaks, "\n".join([report(found.wrong, all_cases(site)), "on the wire:", *found.leaks])
+    assert not found.wrong and not found.leaks, "\n".join(
+        [
+            report(found.wrong, all_cases(site)),
+            "on the wire:",
+            *found.leaks,
+            *node_logs.warnings(site.cluster, began),
+            *node_logs.drops(site.cluster),
+        ]
+    )
     return found.delays
 
 
