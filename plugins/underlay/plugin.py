@@ -252,6 +252,7 @@ class UnderlayPlugin(Plugin):
         yield from interconnection.router_port()
         yield from _mtu_check(subnet, vlan, view)
         yield from rows.routed_to_pods(subnet, lease.mac)
+        yield from interconnection.local_arp()
         # The router of another Vpc is only on the nodes of its pods, so the chosen node might not have it.
         answering = _node_that_answers_arp(vlan.network, view) if in_default_vpc else None
         if answering:

@@ -23,7 +23,7 @@ TO_VLAN_HOSTS_PRIORITY = reserve_priority("Logical_Router_Policy", 29410, "to ho
 TO_VLAN_PRIORITY = reserve_priority("Logical_Router_Policy", 29400, "to a VLAN")
 EGRESS_PRIORITY = reserve_priority("Logical_Router_Policy", 29000, "the egress path of the cluster")
 UNTRACKED_PRIORITY = reserve_priority("ACL", 31480, "routed traffic to pods on a VLAN, where it passes the localnet port")
-ARP_PRIORITY = reserve_priority("ACL", 31481, "ARP requests of hosts for the router's address on a VLAN")
+ARP_PRIORITY = reserve_priority("ACL", 31481, "ARP requests for the router's address on a VLAN")
 NODE_EGRESS_CHAIN = "home"  # a chain of policies of the plugin node: each sends traffic of a node's pods to that node
 U2O_IDS = {"isU2ORoutePolicy": "true"}  # Kube-OVN's external_ids on these rows
 
@@ -107,6 +107,14 @@ class Interconnection(NamedTuple):
         if self.lease.v4:
             request = f'inport == "{localnet_port(name)}" && arp.op == 1 && arp.tpa == {self.lease.v4}'
             yield _acl(name, "from-lport", ARP_PRIORITY, f'{request} && !is_chassis_resident("{node_port}")', "drop")
+
+    def local_arp(self) -> Iterator[Row]:
+        """Keeps a pod's ARP request to the router on its node. OVN floods even a unicast one, and another node would then insert the
+        same MAC binding: the limitation mac-binding-race.
+        """
+        name = self.subnet.metadata.name
+        if self.lease.v4:
+            yield _acl(name, "to-lport", ARP_PRIORITY, f'outport == "{localnet_port(name)}" && arp && eth.dst == {self.lease.mac}', "drop")
 
     def policies(self, nodes: Sequence[str], overlay: Iterable[net.Network]) -> Iterator[Row | SetElement]:
         """*nodes*: the addresses of all nodes. *overlay*: the blocks of Subnets whose gateway is the Vpc's router."""

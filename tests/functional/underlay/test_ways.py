@@ -58,10 +58,15 @@ async def test_the_ways_of_a_packet(ovn: Ovn, connect: Open) -> None:
         assert asked_for(sent("under.wire", "wire", to)) == "10.70.0.1", "by the gateway outside, as before"
     assert "ct_lb_mark(backends=192.0.2.1:6443)" in sent("under.wire", "wire", "10.96.0.1", "tcp.dst == 443", "--ct=new")
     assert asked_for(sent("under.wire", "wire", "10.96.0.1", "tcp.dst == 443", "--ct=new", "--lb-dst=192.0.2.1:6443")) == "10.70.0.1"
+    [mac, _] = str(next(iter(ports["under.wire"]["addresses"]))).split()
+    router_port = world.rows("Logical_Router_Port")["ovn-cluster-wire"]
+    [router_address] = (str(address).partition("/")[0] for address in router_port["networks"])
+    request = f"eth.src == {mac} && arp.op == 1 && arp.sha == {mac} && arp.spa == {under} && arp.tpa == {router_address}"
+    refresh = ovn.trace("wire", f'inport == "under.wire" && eth.dst == {router_port["mac"]} && {request}')
+    assert 'output to "under.wire"' in refresh and 'output to "localnet.wire"' not in refresh, "only its own node learns from it"
     world.apply(subnet(u2oInterconnection=True, private=True))
     await recorder.write(await connect(ovn.remote("nb")))
     ovn.nbctl("--wait=sb", "sync")
-    [mac, _] = str(next(iter(ports["under.wire"]["addresses"]))).split()
     outward = f"eth.src == {mac} && eth.dst == 02:00:00:00:00:99 && ip.ttl == 64 && ip4.src == {under} && ip4.dst == 198.51.100.1 && tcp"
     assert 'output to "localnet.wire"' in ovn.trace("wire", f'inport == "under.wire" && {outward}'), "private: its pods get out"
     assert 'output to "under.wire"' not in sent("by-gateway.central", "central", under)
