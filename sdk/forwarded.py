@@ -186,11 +186,14 @@ def lost_in_userspace(vpc: str, view: View, *, balanced: bool, udp: bool) -> Ite
     """Messages about what Pods lose at an external address of *vpc*, if nodes have that datapath. *balanced*: it forwards single ports."""
     if (node := next(view.scan(NODES_BY_DATAPATH, "datapath", "userspace"), None)) is None:
         return
-    # The router's external port has the smallest MTU of the Vpc, and that datapath fails to translate the ICMP error which names it.
+    # The router's external port has the smallest MTU of the Vpc, and that datapath fails to translate the ICMPv6 error which names it.
     sizes = [subnet.spec.mtu for subnet in narrow_subnets(vpc, view)] if udp else []
     usual = node.metadata.annotations.get(POD_MTU, "")
     if sizes and usual.isdecimal() and min(sizes) < int(usual[:6]):
-        yield f"on the userspace datapath, Pods may lose UDP packets above {min(sizes)} bytes at this address, the smallest mtu in this Vpc"
+        yield (
+            f"on the userspace datapath and with IPv6, Pods may lose UDP packets above {min(sizes)} bytes at this address, "
+            "the smallest mtu in this Vpc"
+        )
     # It recirculates a packet at most eight times, which is too few for the NAT of two routers and a load balancer.
     if balanced and any(other.spec.enable_external for other in view.list(VPCS) if other.metadata.name != vpc):
         yield "on the userspace datapath, Pods behind the NAT of another Vpc with the same gateway node may get no reply; use an OvnFip"

@@ -25,12 +25,12 @@ def usual_mtu(view: View) -> int:
 
 
 def lost_datagrams(subnet: Subnet, view: View) -> Iterator[str]:
-    """The userspace datapath damages the MTU in an ICMPv6 error that it translates, and does not translate errors about fragments."""
+    """The userspace datapath damages the MTU in an ICMPv6 error that it translates."""
     own = subnet.spec.mtu
     if own and own < usual_mtu(view) and any(node.metadata.annotations.get(USERSPACE_DATAPATH) == "true" for node in view.list(NODES)):
         yield (
-            f"spec.mtu: on the userspace datapath, Pods of other Subnets may lose UDP packets above {own} bytes that they send to a "
-            "Service of these Pods, or to any external address of this Vpc; keep such packets below that size, or leave out spec.mtu"
+            f"spec.mtu: on the userspace datapath, Pods of other Subnets may lose UDP packets above {own} bytes that they send by IPv6 "
+            "to a Service of these Pods, or to any external address of this Vpc; keep such packets below that size, or leave out spec.mtu"
         )
 
 

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import socket
+import struct
 from contextlib import AsyncExitStack, suppress
 
 import pytest
@@ -14,7 +15,7 @@ from ovnloom.sdk.testing import pod
 from tests.agent.conftest import Bed, a_node, bed
 from tests.agent.node import wait
 from tests.functional.gateway.live import PORT, live_cluster
-from tests.functional.nat.test_ways import Site, address, are_unanswered, forward, outside, resolve_next_hops, site
+from tests.functional.nat.test_ways import ALL_PROTOCOLS, Site, address, are_unanswered, forward, outside, resolve_next_hops, site
 from tests.functional.probes import IN_A_ROW, PATIENCE
 from tests.plugins.acl.words import network_policy
 from tests.plugins.service.words import endpoint, piece, service
@@ -23,6 +24,7 @@ from tests.plugins.underlay.objects import manifest
 __all__ = ["a_node", "bed", "site"]
 pytestmark = [pytest.mark.node, pytest.mark.ovn]
 DATAGRAM = bytes(range(250)) * 16  # three fragments
+REASSEMBLY_TIMEOUT = 15  # seconds, in Open vSwitch
 
 
 async def start(site: Site, name: str, subnet: str, prefix: int, host: int, *ports: int) -> None:
@@ -59,6 +61,12 @@ async def echoed(site: Site, client: str, target: str, port: int) -> bool:
 
 async def unanswered(site: Site, client: str, targets: tuple[str, ...], port: int) -> list[str]:
     return [target for target in targets if not await echoed(site, client, target, port)]
+
+
+def last_fragment(identification: int, target: str, payload: bytes) -> bytes:
+    """Returns an IPv4 packet for a raw socket, which fills in its length, checksum and source."""
+    offset, ttl = 100, 64
+    return struct.pack("!B3xHHBB6x4s", 0x45, identification, offset, ttl, socket.IPPROTO_UDP, socket.inet_aton(target)) + payload
 
 
 def skips_unsnat_by_port(site: Site) -> bool:
@@ -125,6 +133,33 @@ async def test_a_full_flow_cache_loses_fragments_to_a_service(bed: Bed) -> None:
         assert await echoed(site, "client", server, PORT)
         assert await are_unanswered(await site.flow("client", vip, PORT), datagram=DATAGRAM)
         assert not await are_unanswered(await site.flow("client", vip, PORT))
+
+
+async def test_expired_fragments_reach_no_other_pod(bed: Bed) -> None:
+    """Open vSwitch 3.5.0 sends them on with the next packets that it tracks, wherever those go."""
+    async with live_cluster(bed) as live, AsyncExitStack() as stack:
+        site, vip, payload = Site(live, stack), "10.96.0.50", b"for the receiver only"
+        await live.apply(*(manifest("Subnet", f"s{n}", cidrBlock=f"10.{n}.0.0/24,fd00:{n}::/64") for n in (64, 65)))
+        await site.start("s64", 64, sender=4, receiver=5)
+        await site.start("s65", 65, client=4, bystander=5)
+        ports = [{"name": "echo", "protocol": "UDP", "port": PORT}]
+        await live.apply(
+            service("echo", "d", clusterIP=vip, clusterIPs=[vip], ports=ports),
+            piece(endpoint("10.65.0.5"), of="echo", namespace="d", ports=ports),
+        )
+        capture = await site.socket("bystander", socket.AF_PACKET)
+        capture.bind(("eth0", ALL_PROTOCOLS))
+
+        sender = await site.socket("sender", socket.AF_INET, socket.SOCK_RAW, socket.IPPROTO_RAW)
+        for identification in range(1, 21):
+            sender.sendto(last_fragment(identification, "10.64.0.5", payload), ("10.64.0.5", 0))
+        await asyncio.sleep(REASSEMBLY_TIMEOUT + 2)
+        assert await site.ask("client", (vip,)) == ["bystander 10.65.0.4"]
+
+        assert "v4 frags expired: 0" not in bed.node.appctl("dpctl/ipf-get-status")
+        with suppress(BlockingIOError):
+            while packet := capture.recv(1 << 16):
+                assert payload not in packet
 
 
 async def test_services_and_policies(bed: Bed) -> None:

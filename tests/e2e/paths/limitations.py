@@ -68,6 +68,8 @@ def _client_behind_snat(site: Site, case: Case) -> Server:
 
 def _loses_large_replies(site: Site, case: Case) -> bool:
     """The reply to a translated client goes to an external address of its Vpc, where the smallest MTU applies."""
+    if site.userspace and case.request.family == "4":
+        return False
     if case.peer == Peer.ITSELF:
         affected = case.way in BY_NAT_GATEWAY and bool(site.snat_warnings(case.server))  # it leaves by a rule of OVN
     else:
@@ -103,13 +105,15 @@ def _of_large_datagrams(site: Site, case: Case) -> Limitation | None:
     from_outside = peer in HOSTS | PODS_OF_OTHER_VPCS or (peer in NODES and target.place in CUSTOM_VPCS)
     if target.way_in == WayIn.DISTRIBUTED_FIP and way != WayIn.ADDRESS and from_outside and not is_ipv6:
         return DISTRIBUTED_FIP_FRAGMENTS
+    if not is_ipv6:
+        return None
     if target.mtu == Mtu.SMALLER:
         on_its_node = peer in PODS_OF_ITS_VPC and case.request.client.machine == case.server.pod.node
-        if is_ipv6 and on_its_node and way == WayIn.LOCAL_NODE_PORT:
+        if on_its_node and way == WayIn.LOCAL_NODE_PORT:
             return AT_ITS_OWN_NODE
         balanced = peer in PODS_OF_ITS_VPC and way in BY_ROUTER | {WayIn.CLUSTER_IP, WayIn.SWITCH_LB}
         translated = peer == Peer.TRANSLATED_POD and way in EXTERNAL
-        return DAMAGED_MTU if is_ipv6 and (balanced or translated) else None
+        return DAMAGED_MTU if balanced or translated else None
     if way in BY_ROUTER and peer in PODS_OF_OTHER_VPCS and _has_smaller_mtu(site, case.server):
-        return THROUGH_A_NODE if peer == Peer.DEFAULT_POD and is_ipv6 else SMALLER_MTU_UDP
+        return THROUGH_A_NODE if peer == Peer.DEFAULT_POD else SMALLER_MTU_UDP
     return None
