@@ -36,6 +36,7 @@ FIELDS = {
     "eth_dst": (_BASIC, 3, 6),
     "eth_src": (_BASIC, 4, 6),
     "eth_type": (_BASIC, 5, 2),
+    "vlan_vid": (_BASIC, 6, 2),
     "ip_proto": (_BASIC, 10, 1),
     "ipv4_src": (_BASIC, 11, 4),
     "ipv4_dst": (_BASIC, 12, 4),

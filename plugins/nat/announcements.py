@@ -30,6 +30,7 @@ COOKIE = 0x6F766E6C6F6F6D05
 _PRIORITY = 65533
 _DELAYS = (1.0, 2.0, 4.0, 8.0)  # seconds, as for OVN's gratuitous ARP. A node that claims a port only for an instant stays silent
 _MOVE_DELAYS = (0.0, 0.05, 0.1, 0.2, 0.4, 0.8)  # until its claim is committed, OVN replaces the source by the MAC of the node
+_TAGGED = 0x1000  # in vlan_vid
 _SOLICITATION, _MULTICAST, _WHOLE_MAC = 135, 1 << 40, 2**48 - 1
 
 # OVN's routers learn an announcement only on the node that sends it. Otherwise all nodes write the same MAC_Binding at once.
@@ -63,8 +64,12 @@ class _Announcer:
         self._macs: dict[_Port, bytes] = {}
         self._served: dict[bytes, _Served] = {}  # by flow
         self._new: set[bytes] = set()
+        self._patch_ports: dict[bytes, bytes] = {}  # by flow: those of localnet ports
 
     def update(self, update: Update) -> None:
+        if update.table == ovn.PHYSICAL_INPUT:
+            self._note_localnet(update)
+            return
         router = int.from_bytes(update.exact(ovn.DATAPATH), "big")
         port = _Port(router, int.from_bytes(update.exact(ovn.INPORT), "big"))
         is_admission = update.table == self._pipeline.table("lr_in_admission")
@@ -80,6 +85,16 @@ class _Announcer:
             self._note_claim(update, router)
         else:
             self._note_answer(update, port)
+
+    def _note_localnet(self, update: Update) -> None:
+        """Announces the gateway ports again when a physical network is connected: OVN makes that patch port only after a claim."""
+        if update.event == REMOVED:
+            self._patch_ports.pop(update.flow, None)
+            return
+        patch_port = update.exact("in_port")
+        if update.event == ADDED and patch_port not in self._patch_ports.values():
+            self._new.update(self._gateways)
+        self._patch_ports[update.flow] = patch_port
 
     def _note_claim(self, update: Update, router: int) -> None:
         """On the active gateway, the flow of the chassis redirect port begins by naming the router's port."""
@@ -152,6 +167,7 @@ async def _announce(switch: Switch, pipeline: Pipeline) -> None:
         Pattern({"eth_dst": Bits(_MULTICAST, _MULTICAST)}, table=pipeline.table("lr_in_admission")),
         Pattern(solicitations, table=pipeline.table("lr_in_ip_input")),
         Pattern({ovn.OUTPORT: Bits(0, ovn.MULTICAST_GROUP)}, table=pipeline.tables.local_output),
+        Pattern({"vlan_vid": Bits(_TAGGED, _TAGGED)}, instructions=False, table=ovn.PHYSICAL_INPUT),
     )
     await monitor_flows(switch, "NAT announcements", patterns, partial(_Announcer, switch, pipeline))
 

@@ -130,6 +130,8 @@ LOSE_PORT_GROUPS = ("26.03.0", "26.03.1")  # central/port_groups.py
 
 # The rest is the same in all of them.
 
+PHYSICAL_INPUT = 0  # the table that maps ports of the bridge to logical ports. Only the flows of localnet ports match on a VLAN tag
+
 # Registers
 DATAPATH = "metadata"
 STAGE_BITS = "reg0"  # of a switch; see below

@@ -541,9 +541,17 @@ async def test_datagrams_pass_an_external_network_with_another_mtu_than_the_pods
     assert [await ask(live.spaces["web"], target, size=size) for target in FAR] == seen("far", fip)
 
 
-async def test_switches_hear_where_a_gateway_port_is(site: Site) -> None:
+@pytest.mark.parametrize("patch_port", ["prompt", "late"])
+async def test_switches_hear_where_a_gateway_port_is(site: Site, bed: Bed, patch_port: str) -> None:
+    """A busy node makes the patch port to the physical network seconds after the claim."""
+    mappings = bed.node.vsctl("get", "Open_vSwitch", ".", "external_ids:ovn-bridge-mappings")
+    if patch_port == "late":
+        bed.node.vsctl("remove", "Open_vSwitch", ".", "external_ids", "ovn-bridge-mappings")
     capture, loop = await site.socket("router", socket.AF_PACKET), asyncio.get_running_loop()
     capture.bind(("external", RARP))
     await site.live.apply(manifest("Vpc", "blue", enableExternal=True), manifest("Subnet", "inside", vpc="blue", cidrBlock="10.66.0.0/24"))
+    if patch_port == "late":
+        await asyncio.sleep(2)  # longer than the announcements of the claim
+        bed.node.vsctl("set", "Open_vSwitch", ".", f"external_ids:ovn-bridge-mappings={mappings}")
     request = await asyncio.wait_for(loop.sock_recv(capture, 99), 30)
     assert request[8:14].hex(":") == site.live.ovn.world.rows("Logical_Router_Port")["blue-external"]["mac"]
