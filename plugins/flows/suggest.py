@@ -6,6 +6,7 @@ import re
 from collections import defaultdict
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from functools import cache
+from ipaddress import ip_network
 from typing import Any, NamedTuple
 
 import msgspec
@@ -42,11 +43,14 @@ class _Peer(NamedTuple):
 
     def manifest(self, home: str) -> dict[str, Any]:
         if self.address:
-            return {"ipBlock": {"cidr": self.address if "/" in self.address else f"{self.address}/{128 if ':' in self.address else 32}"}}
+            return {"ipBlock": {"cidr": str(ip_network(self.address, strict=False))}}
         if not self.namespace:
             return {"namespaceSelector": {}}
-        elsewhere = {"namespaceSelector": {"matchLabels": {"kubernetes.io/metadata.name": self.namespace}}}
-        return {**(elsewhere if self.namespace != home else {}), "podSelector": {"matchLabels": dict(self.labels)} if self.labels else {}}
+        peer: dict[str, Any] = {}
+        if self.namespace != home:
+            peer["namespaceSelector"] = {"matchLabels": {"kubernetes.io/metadata.name": self.namespace}}
+        peer["podSelector"] = {"matchLabels": dict(self.labels)} if self.labels else {}
+        return peer
 
     def __str__(self) -> str:
         """As expectations name it; empty if they cannot."""

@@ -15,7 +15,7 @@ from ovnloom.core.process import admission
 from ovnloom.sdk.laws.clusters import Cluster, Refused
 from ovnloom.sdk.laws.edits import Edit, edits_of
 from ovnloom.sdk.laws.manifests import Identity, Manifest, identity
-from ovnloom.sdk.laws.state import Fact, differences, node_facts, objects_in, row_facts
+from ovnloom.sdk.laws.state import Fact, differences, node_facts, objects_in, row_facts, status_facts
 from ovnloom.sdk.simulation.dry_run import merged, plain
 from ovnloom.sdk.testing import FakeCluster
 
@@ -148,6 +148,8 @@ def history(scenario: Scenario) -> Iterator[str]:
         if _all_is_published(fresh):
             expected |= node_facts(scenario.agent, objects_in(fresh.caches))
             found |= node_facts(scenario.agent, objects_in(cluster.caches))
+            expected |= _comparable_statuses(fresh.caches, life)
+            found |= _comparable_statuses(cluster.caches, life)
         if wrong := differences(expected, found):
             yield from (f"after this ({life.story}), the cluster {difference}" for difference in wrong)
             return
@@ -203,6 +205,12 @@ def _comparable_rows(replica: Replica, caches: Mapping[str, Cache[Object]]) -> s
         mac, name = port.text.removeprefix("mac="), f"<MAC of {port.place}>"
         facts = {Fact(fact.place.replace(mac, name), fact.text.replace(mac, name)) for fact in facts}
     return facts
+
+
+def _comparable_statuses(caches: Mapping[str, Cache[Object]], life: Life) -> set[Fact]:
+    """Returns the statuses without the fields that name a node, such as the active gateway."""
+    naming_a_node = tuple(f"={key.name}" for key in caches[NODES.resource])
+    return {fact for fact in status_facts(caches, life.present.values()) if not fact.text.endswith(naming_a_node)}
 
 
 def _is_rank_of_gateway(fact: Fact) -> bool:

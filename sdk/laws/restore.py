@@ -38,9 +38,10 @@ def restore(scenario: Scenario) -> Iterator[str]:
     _create(cluster, [*backup, *records], random)
     yield from _changes("in an empty cluster, with the IP objects", before, _addresses(cluster))
 
+    authored = {identity(manifest): manifest for manifest in example}
     for pod in backup:
         if pod["kind"] == "Pod":
-            yield from _taken_address(cluster, pod, next(manifest for manifest in example if identity(manifest) == identity(pod)))
+            yield from _taken_address(cluster, pod, authored[identity(pod)])
 
 
 def _without_fixed_addresses(scenario: Scenario) -> Sequence[Manifest]:

@@ -12,10 +12,13 @@ from ovnloom.core.kube.attachments import interface_addresses, recorded_provider
 from ovnloom.core.kube.cache import Cache
 from ovnloom.core.kube.kinds import NODES, PODS
 from ovnloom.core.kube.pod_config import POD_CONFIGS
+from ovnloom.core.kube.status import MAX_EXACT
 from ovnloom.core.ovn.schema import OWNER_TAG
 from ovnloom.core.plugin_host.plugins import about_attachment
 from ovnloom.core.reading.view import View
 from ovnloom.sdk.internal.pod_configs import config_of
+from ovnloom.sdk.laws.manifests import Identity, identity
+from ovnloom.sdk.simulation.dry_run import plain
 
 if TYPE_CHECKING:
     from ovnloom.core.kube.kinds import Node, Pod
@@ -28,6 +31,7 @@ if TYPE_CHECKING:
 Objects: TypeAlias = Mapping[str, Sequence["Object"]]  # by resource
 
 MOST_SHOWN = 4  # differences in a message
+OF_THE_MOMENT = ("Time", "Generation")  # endings of fields in a status
 
 
 class Fact(NamedTuple):
@@ -52,10 +56,16 @@ def row_facts(replica: Replica, owners: Collection[str] | None = None) -> set[Fa
     facts = set()
     for table in replica.tables:
         for row in replica.table(table).values():
-            owner = dict(row.get("external_ids") or {}).get(OWNER_TAG, "").partition("/")[2]
-            if owners is None or owner in owners:
-                facts |= {Fact(f"{table} `{_name(replica, table, row.uuid)}`", text) for text in _columns(replica, row)}
+            if owners is None or _owner_uid(row) in owners:
+                place = f"{table} `{_name(replica, table, row.uuid)}`"
+                facts |= {Fact(place, text) for text in _columns(replica, row)}
     return facts
+
+
+def _owner_uid(row: ReplicaRow) -> str:
+    external_ids = dict(row.get("external_ids") or {})
+    _, _, uid = external_ids.get(OWNER_TAG, "").partition("/")
+    return str(uid)
 
 
 def _name(replica: Replica, table: str, uuid: str) -> str:
@@ -73,6 +83,34 @@ def _columns(replica: Replica, row: ReplicaRow) -> Iterator[str]:
             continue
         for element in value if isinstance(value, Set | tuple) else [value]:
             yield f"{column}={_name(replica, references, str(element)) if references else element}"
+
+
+def status_facts(caches: Mapping[str, Cache[Object]], manifests: Iterable[Manifest]) -> set[Fact]:
+    """Returns what the controller reports in the objects of *manifests*, without times and generations."""
+    wanted = {identity(manifest) for manifest in manifests if "status" not in manifest}
+    facts = set()
+    for cache in caches.values():
+        for obj in cache.all():
+            name = Identity(cache.kind.kind, obj.metadata.namespace, obj.metadata.name)
+            if name in wanted:
+                facts |= {Fact(str(name), text) for text in _leaves("status", plain(obj).get("status"))}
+    return facts
+
+
+def _leaves(path: str, value: Any) -> Iterator[str]:
+    """Yields each value that is not empty, with its path. Conditions are named by their type."""
+    if isinstance(value, Mapping):
+        for key, inner in value.items():
+            if not key.endswith(OF_THE_MOMENT):
+                yield from _leaves(f"{path}.{key}", inner)
+    elif isinstance(value, list):
+        for element in value:
+            name = element.get("type", "") if isinstance(element, Mapping) else ""
+            yield from _leaves(f"{path}[{name}]", element)
+    elif isinstance(value, int) and value > MAX_EXACT:
+        yield f"{path}={float(value)}"  # as the API server stores it
+    elif value:
+        yield f"{path}={value}"
 
 
 def objects_in(caches: Mapping[str, Cache[Object]]) -> Objects:

@@ -188,6 +188,10 @@ class DryRun:
         meta = {**defaults, **{k: v for k, v in document["metadata"].items() if v}, "resourceVersion": str(version)}
         obj = msgspec.json.decode(msgspec.json.encode({**document, "metadata": meta}), type=kind.struct)
         key = key_of(kind, obj)
+        held = self.caches[key.resource].as_stored(key)
+        if held and held.metadata.generation and getattr(held, "spec", None) != getattr(obj, "spec", None):
+            metadata = msgspec.structs.replace(obj.metadata, generation=max(held.metadata.generation + 1, obj.metadata.generation))
+            obj = msgspec.structs.replace(obj, metadata=metadata)
         if obj.metadata.deletion_timestamp and not obj.metadata.finalizers:
             self.caches[key.resource].remove(key)
         else:

@@ -6,6 +6,7 @@ from collections.abc import Callable, Iterable, Iterator, Sequence
 from dataclasses import replace
 from functools import cached_property
 
+import msgspec
 import pytest
 
 from ovnloom.sdk import (
@@ -34,7 +35,7 @@ from tests.conventions.test_plugins import installed
 
 
 class Site(Object):
-    pass
+    status: msgspec.Raw = msgspec.Raw(b"{}")
 
 
 SITES = Kind("example.com", "v1", "sites", "Site", Site, namespaced=False)
@@ -99,6 +100,15 @@ class RemembersTheTeam(Careful):
         return self.first_teams.setdefault(site.metadata.name, super().team_of(site))
 
 
+class ReportsTheFirstTeam(RemembersTheTeam):
+    def team_of(self, site: Site) -> str:
+        return Careful.team_of(self, site)
+
+    @hookimpl
+    def status(self, obj: Object, view: View) -> dict[str, object] | None:
+        return {"team": super().team_of(obj)} if isinstance(obj, Site) else None
+
+
 class ForgetsOtherTenants(Careful):
     def of_pod(self, pod: Pod, view: View) -> Iterator[Contribution]:
         if view.get(SITES, "north") is None:
@@ -125,6 +135,7 @@ def scenario(plugin: type[Careful]) -> laws.Scenario:
         (laws.apply_again, CorrectsItsAuthor, "its author wrote metadata.annotations.team: Blue, and now it is blue"),
         (laws.restore, RecordsNoAddress, "restored in the same cluster, site-north has"),
         (laws.history, RemembersTheTeam, "external_ids:team="),
+        (laws.history, ReportsTheFirstTeam, "status.team="),
         (laws.bystanders, ForgetsOtherTenants, "a bystander lacks Port_Group `pod.bystander`"),
     ],
 )

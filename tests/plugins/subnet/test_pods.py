@@ -9,6 +9,7 @@ from ovnloom.core.kube.kinds import IPS, PODS, STATEFULSETS, SUBNETS
 from ovnloom.core.kube.names import IP_ADDRESS
 from ovnloom.core.ovn.ops import Update
 from ovnloom.core.ovn.schema import derived_mac
+from ovnloom.sdk.simulation.dry_run import plain
 from ovnloom.sdk.testing import FakeCluster, pod
 from tests.copies import default_cluster
 
@@ -393,6 +394,17 @@ def test_a_subnet_gets_its_second_family_while_pods_run(world: FakeCluster) -> N
     assert (address(world, "old"), address(world, "new")) == (held, "10.20.0.3,fd00:20::2")
     assert world.get(PODS, "new", "team").metadata.annotations["ovn.kubernetes.io/gateway"] == "10.20.0.1,fd00:20::1"
     assert world.rows("Logical_Router_Port")["ovn-cluster-blue"]["networks"] == {"10.20.0.1/24", "fd00:20::1/64"}
+
+
+def test_the_status_follows_a_second_family(world: FakeCluster) -> None:
+    """Readers see the second gateway before it is stored, so that only the generation tells its write from an echo."""
+    subnet = yaml.safe_load(SUBNET)
+    world.apply({**subnet, "metadata": {**subnet["metadata"], "generation": 1}})
+    subnet["spec"]["cidrBlock"] += ",fd00:20::/112"
+    world.apply(subnet)
+    stored = plain(world.get(SUBNETS, "blue"))
+    assert stored["status"]["v6availableIPs"] == 65533
+    assert {condition["observedGeneration"] for condition in stored["status"]["conditions"]} == {stored["metadata"]["generation"]}
 
 
 def test_a_pod_that_became_invalid_keeps_its_ip_object_at_a_restart() -> None:
