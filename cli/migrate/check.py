@@ -219,7 +219,7 @@ def _kept_counts(dry_run: DryRun) -> dict[str, int]:
 
 def _adjust_objects(dry_run: DryRun, report: Report) -> None:
     """Patches the objects as a takeover does, and reports what is different for them afterwards."""
-    for resource in adjustments.RESOURCES & dry_run.caches.keys():
+    for resource in dry_run.caches.keys() & adjustments.PATCHED:
         kind = dry_run.kinds[resource]
         for obj in map(plain, dry_run.caches[resource].all()):
             if patch := adjustments.patch(resource, obj):

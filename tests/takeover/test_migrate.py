@@ -42,6 +42,16 @@ def test_the_check_finds_nothing_to_fix() -> None:
     assert check.as_json(report)["ready"] and [*check.as_text(report)][-1].startswith("The cluster can be taken over")
 
 
+def test_an_ovn_fip_stays_on_the_node_of_its_pod() -> None:
+    """While nodes hear of a move at different moments, the gateway would give a reply the address of the SNAT rule."""
+    cluster = cluster_of([obj for obj in objects() if obj["kind"] != "OvnDnatRule"], northbound())
+    report = check.Report("1.17.0", "a recording", {})
+    check.rehearse(cluster, report)
+    [row] = [row for row in cluster.database.replica.table("NAT").values() if "jobs-6f5b-bbbbb.prod-a" in (row["logical_port"] or ())]
+    assert row["external_mac"]
+    assert "OvnFip fip-1" in {finding.subject for finding in report.differences}
+
+
 def test_the_check_names_an_object_whose_rows_would_stay() -> None:
     manifests = objects()
     named(manifests, "Subnet", "shop-net")["spec"]["gateway"] = "192.0.2.1"
