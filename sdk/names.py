@@ -42,6 +42,7 @@ from ovnloom.core.kube.names import (
     PORT_NAME,
     PROVIDER,
     RESERVED_LABEL,
+    RETIRING_BLOCKS,
     ROUTED,
     ROUTES,
     SIGNER,
@@ -74,6 +75,7 @@ PROVIDER_NETWORK = ANNOTATION + "provider_network"  # the physical network that 
 DEFAULT_GATEWAY = ANNOTATION + "default_gateway"  # of the default route, where that is not the Subnet's: written by the controller
 VXLAN_PORTS = 2047  # of a switch. ovn-architecture(7), "Tunnel Encapsulations": 12 bits, and half of the numbers are for groups
 TUNNEL_ADDRESSES = "ovnloom.io/tunnel-addresses"  # on Nodes: where other nodes' tunnels end, with commas between; written by the agent
+JOIN_ADDRESSES = "ovnloom.io/join-addresses"  # on Nodes: those that ``ovn0`` has; written by the agent
 POD_MTU = "ovnloom.io/pod-mtu"  # on Nodes: the MTU of its pods' interfaces, where their Subnet has none; written by the agent
 USERSPACE_DATAPATH = "ovnloom.io/userspace-datapath"  # on Nodes: "true" if its switch forwards in userspace; written by the agent
 # In external_ids of a node's switch: the bytes that something wraps around tunnels of IPv4 and of IPv6 ("80,100"), which Pods get less;
@@ -189,6 +191,7 @@ __all__ = [
     "IP_ADDRESS",
     "IP_FAMILY",
     "IP_POOL",
+    "JOIN_ADDRESSES",
     "LAYER2_FORWARD",
     "LOAD_BALANCER_CLASS",
     "LOAD_BALANCER_IPS",
@@ -216,6 +219,7 @@ __all__ = [
     "REMOTE_PORT",
     "REMOTE_TUNNELS",
     "RESERVED_LABEL",
+    "RETIRING_BLOCKS",
     "ROUTED",
     "ROUTER_OF",
     "ROUTES",

@@ -39,6 +39,7 @@ from ovnloom.core.desired.host import (
 from ovnloom.core.kube import backoff
 from ovnloom.sdk.internal.kernel import netns, nftables
 from ovnloom.sdk.internal.kernel.rtnetlink import NETFILTER, Netlink
+from ovnloom.sdk.node import NODE_LINK
 from ovnloom.sdk.switch.ovs import Switch, SwitchError
 
 log = structlog.get_logger()
@@ -74,6 +75,7 @@ class Host:
         self._configured_mtu = mtu
         self._of_drivers = of_drivers
         self.mtu = 0  # of pods without a Subnet's own; 0: not known yet
+        self.join_addresses = ""  # of the node's port, with a comma between, once the kernel has them and their routes
         self.problems: tuple[str, ...] = ("not looked at yet",)
         self.package_errors: list[str] = []
         self.changes = Signal()
@@ -255,6 +257,9 @@ class Host:
             raise OSError(fatal[0])
         if (refused := list(outcome.refused.values())) and refused != self._refused:
             log.warning("kernel.refused", reasons=refused)
+        on_port = [value for value in values if isinstance(value, Address) and value.link == NODE_LINK]
+        if not outcome.blocked.keys() & {value.key for value in on_port}:
+            self.join_addresses = ",".join(sorted((value.address.partition("/")[0] for value in on_port), key=lambda text: ":" in text))
         self._refused = refused  # they are tried again whenever the node's network changes
         return self._blocked(outcome.blocked)
 

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections import defaultdict
 from collections.abc import Collection, Iterable, Sequence
+from contextlib import suppress
 from dataclasses import replace
 from pathlib import Path
 from typing import NamedTuple
@@ -15,6 +16,7 @@ from ovnloom.sdk.internal.kernel.routes import HeldRoute, with_hops
 from ovnloom.sdk.internal.kernel.rtnetlink import Device
 from ovnloom.sdk.internal.kernel.rules import RoutingRule
 from ovnloom.sdk.internal.kernel.values import DEFAULT, version
+from ovnloom.sdk.node import NODE_LINK
 
 ETHERNET_MTU = 1500  # where there is no route to tell
 
@@ -124,12 +126,27 @@ def _set_routes(kernel: Kernel, routes: Iterable[Route]) -> None:
         with kernel.attempt(route.key):
             candidates[with_hops(route).key][route.key] = with_hops(route)
     missing: dict[str, PodRoute] = {}
+    new_gateways: dict[str, str] = {}
     for place, ways in candidates.items():
         others = [one for one in held[place] if not any(_satisfies(way, one.route) for way in ways.values())]
         if others == held[place]:
-            missing.update([next(iter(ways.items()))])
+            key, wanted = next(iter(ways.items()))
+            missing[key] = wanted
+            new_gateways |= _changed_join_gateways(wanted, others)
         held[place] = others
+    for known, new in new_gateways.items():  # it is the same router port, and OVN may not answer for its new address yet
+        with suppress(OSError):
+            kernel.copy_neighbour(NODE_LINK, known, new)
     kernel.set_routes(missing, [one for others in held.values() for one in others if one.protocol == PROTOCOL])
+
+
+def _changed_join_gateways(wanted: PodRoute, held: Iterable[HeldRoute]) -> dict[str, str]:
+    """Returns the gateway of *wanted* by those that it replaces on the node's port."""
+    [new] = wanted.hops
+    changed: dict[str, str] = {}
+    for one in held if new.link == NODE_LINK and new.gateway else ():
+        changed |= {hop.gateway: new.gateway for hop in one.route.hops if hop.link == NODE_LINK and hop.gateway not in ("", new.gateway)}
+    return changed
 
 
 def _satisfies(wanted: PodRoute, held: PodRoute) -> bool:

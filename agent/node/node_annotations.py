@@ -1,4 +1,4 @@
-"""What the agent says of its node in annotations of the Node: the chassis, its tunnels' addresses, its pods' MTU, and the datapath."""
+"""What the agent says of its node in annotations of the Node: the chassis, its addresses, its pods' MTU, and the datapath."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ from ovnloom.core.kube.client import MERGE_PATCH, ApiError, Client
 from ovnloom.core.kube.kinds import NODES
 from ovnloom.core.kube.names import CHASSIS
 from ovnloom.core.kube.wire import decode
-from ovnloom.sdk.names import POD_MTU, TUNNEL_ADDRESSES, USERSPACE_DATAPATH
+from ovnloom.sdk.names import JOIN_ADDRESSES, POD_MTU, TUNNEL_ADDRESSES, USERSPACE_DATAPATH
 from ovnloom.sdk.switch.ovs import Switch
 
 log = structlog.get_logger()
@@ -53,6 +53,7 @@ class NodeAnnotations:
         """The annotations that the Node does not have, with their values."""
         node, ids = self._nodes.get("", self._node_name), self._switch.external_ids
         values = {CHASSIS: ids.get("system-id", ""), TUNNEL_ADDRESSES: ids.get("ovn-encap-ip", ""), POD_MTU: str(self._host.mtu or "")}
+        values[JOIN_ADDRESSES] = self._host.join_addresses
         present = node.metadata.annotations if node else values
         if values[CHASSIS] and (self._switch.userspace or USERSPACE_DATAPATH in present):
             values[USERSPACE_DATAPATH] = str(self._switch.userspace).lower()

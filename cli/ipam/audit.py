@@ -173,6 +173,8 @@ class Auditor:
             first = next(iter(by_port.values()))[0]
             if by_port.keys() <= {lease.port for lease in self._ipam.holders(first.subnet, address)}:  # one lends it to the other
                 continue
+            if all(self._is_of_same_node(address, port) for port in by_port):
+                continue
             sides = " and by ".join(", ".join(claim.source for claim in claims) for claims in by_port.values())
             holder = self._with_owner(self._ipam.holder(first.subnet, address))
             way = f"it belongs to {holder.owner}: delete the other and create it with another address" if holder else "delete one of them"
@@ -218,6 +220,8 @@ class Auditor:
             subnet, lease, held = self.subnets.get(port.switch), self._with_owner(self._ipam.lease(port.name)), ",".join(port.addresses)
             if subnet is None or (lease and set(port.addresses) <= set(lease.addresses)):
                 continue
+            if port.addresses and all(self._is_of_same_node(address, port.name) for address in port.addresses):
+                continue
             if port.ours and lease is None:
                 message = f"port {port.name} of switch {port.switch} has {held}, and no pod or node of that name has an address"
                 yield Finding("leak", held, port.switch, f"{message}; {_cleaned_up(f'ovn-nbctl lsp-del {port.name}')}")
@@ -232,6 +236,12 @@ class Auditor:
                     f"port {port.name} of switch {port.switch}, which is not ours, has {','.join(inside)}, and a pod may get "
                     "the same: add it to spec.excludeIps, or remove the port",
                 )
+
+    def _is_of_same_node(self, address: str, port: str) -> bool:
+        """Returns whether *port* is a node's, and that node holds *address*. While ``join`` is renumbered, it has two leases."""
+        lease = self._ipam.lease(port)
+        holder = self._ipam.holder(lease.subnet, address) if lease and lease.owner.resource == NODES.resource else None
+        return bool(lease and holder and holder.owner == lease.owner)
 
     def _may_be_given(self, subnet: Subnet, address: str) -> bool:
         excluded = of_entries(subnet.spec.exclude_ips, lenient=True)

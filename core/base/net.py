@@ -17,6 +17,7 @@ import re
 from bisect import bisect_left, insort
 from collections import Counter, defaultdict
 from collections.abc import Iterable, Sequence
+from contextlib import suppress
 from socket import AF_INET, AF_INET6, inet_ntop, inet_pton
 from typing import NamedTuple
 
@@ -232,6 +233,15 @@ def networks(spelled: str) -> tuple[Network, ...]:
     if len(blocks) > 2 or len({block.version for block in blocks}) < len(blocks):
         raise ValueError(f"{spelled!r} holds more than one CIDR block of a family; give at most one of IPv4 and one of IPv6")
     return tuple(blocks)
+
+
+def gateways_by_block(spelled: str) -> dict[Network, str]:
+    """Reads a list of ``gateway/prefix``, with commas between. What cannot be read is left out."""
+    gateways = {}
+    for part in spelled.split(","):
+        with suppress(ValueError):
+            gateways[network(part)] = str(address(part.partition("/")[0]))
+    return gateways
 
 
 def address_range(spelled: str) -> Range:

@@ -85,7 +85,7 @@ def _other(contribution: Any, kinds: Container[str]) -> None:
     elif type_ is Finalizer:
         _named(contribution, contribution.target, Key, contribution.name)
     elif type_ is SubnetAddresses:
-        texts = (contribution.name, contribution.cidr, contribution.gateway, contribution.vpc, *contribution.exclude)
+        texts = (contribution.name, contribution.cidr, contribution.gateway, contribution.vpc, contribution.retiring, *contribution.exclude)
         _named(contribution, (*texts, *contribution.reserved, *contribution.reserved.values()), tuple)
     elif type_ is AddressPool:
         texts = (contribution.name, contribution.subnet, *contribution.addresses)

@@ -18,7 +18,15 @@ from ovnloom.core.desired import pairs
 from ovnloom.core.desired.store import Changes, DesiredFields, PublishedField, Store
 from ovnloom.core.desired.values import Finalizer, ManagedObject
 from ovnloom.core.kube.kinds import IPS, PODS, Ip
-from ovnloom.core.kube.names import CONFIGURED_BY, CONTROLLER, CONTROLLER_FINALIZERS, OWNER_UID, RESERVED_LABEL
+from ovnloom.core.kube.names import (
+    APPLIED_CIDR,
+    CONFIGURED_BY,
+    CONTROLLER,
+    CONTROLLER_FINALIZERS,
+    OWNER_UID,
+    RESERVED_LABEL,
+    RETIRING_BLOCKS,
+)
 from ovnloom.core.kube.resource import Key, Kind, Metadata, Object, OwnerReference, Status
 
 if TYPE_CHECKING:
@@ -212,6 +220,8 @@ class Publisher:
         before, after = old.metadata.annotations, new.metadata.annotations
         if before.get(CONFIGURED_BY) != after.get(CONFIGURED_BY):  # plugins act on this one, whoever wrote it
             return False
+        if APPLIED_CIDR in before and any(before.get(name) != after.get(name) for name in (APPLIED_CIDR, RETIRING_BLOCKS)):
+            return False  # ``Subnet.blocks`` follows them
         for name in before.keys() | after.keys():
             if before.get(name) != after.get(name) and contributed.get(name) != after.get(name):
                 return False

@@ -145,6 +145,9 @@ class SubnetAddresses(msgspec.Struct, frozen=True):
 
     An object may ask for an address in *exclude*. Nobody gets one in *reserved*, which says what it is: ``{"10.0.0.9": "the address of node
     n1"}``. A message for who asks for it has these words.
+
+    *retiring* lists former blocks as ``gateway/prefix``, with commas between. Ports keep their addresses there, and others get one only if
+    they name it.
     """
 
     name: str
@@ -154,6 +157,7 @@ class SubnetAddresses(msgspec.Struct, frozen=True):
     vpc: str = ""
     most: int = 0
     reserved: Mapping[str, str] = {}
+    retiring: str = ""
 
 
 class AddressPool(msgspec.Struct, frozen=True):

@@ -30,7 +30,7 @@ from ovnloom.core.ipam.refusals import NO_ADDRESS
 from ovnloom.core.kube.attachments import message_in_network
 from ovnloom.core.kube.cluster import CLUSTER_KEY, cluster
 from ovnloom.core.kube.kinds import PODS, SUBNETS, VPCS
-from ovnloom.core.kube.names import APPLIED_SPEC, DEFAULT_PROVIDER, DEFAULTS, FORMER_BLOCKS, NO_ATTACHMENT
+from ovnloom.core.kube.names import APPLIED_SPEC, DEFAULT_PROVIDER, DEFAULTS, FORMER_BLOCKS, NO_ATTACHMENT, RETIRING_BLOCKS
 from ovnloom.core.kube.resource import Key, Kind, Object
 from ovnloom.core.kube.status import was_good
 from ovnloom.core.plugin_host.plugins import Plugin
@@ -50,7 +50,7 @@ if TYPE_CHECKING:
 
 log = structlog.get_logger()
 
-RECORDS = (APPLIED_SPEC, DEFAULTS, FORMER_BLOCKS)  # annotations that cannot be derived from the present objects
+RECORDS = (APPLIED_SPEC, DEFAULTS, FORMER_BLOCKS, RETIRING_BLOCKS)  # annotations that cannot be derived from the present objects
 
 
 class Rendering:

@@ -112,7 +112,7 @@ class Ipam:
         subnet.vpc, subnet.max_ports, subnet.overlapping = wanted.vpc, wanted.most, self._overlapping(wanted, layout)
         for other in subnet.overlapping:
             other.overlapping.append(subnet)
-        self._blocks[wanted.vpc].add(wanted.name, layout.networks)
+        self._blocks[wanted.vpc].add(wanted.name, layout.all_networks)
         for lease in lost:
             if lease.port not in subnet.ports:
                 del self._subnet_of_port[lease.port]
@@ -189,12 +189,12 @@ class Ipam:
     def _overlapping(self, wanted: SubnetAddresses, layout: Layout) -> list[SubnetLeases]:
         """Those of another Vpc do not count, if both name one."""
         vpcs = [wanted.vpc, ""] if wanted.vpc else [*self._blocks]
-        names = [name for vpc in vpcs if vpc in self._blocks for name in self._blocks[vpc].overlapping(layout.networks)]
+        names = [name for vpc in vpcs if vpc in self._blocks for name in self._blocks[vpc].overlapping(layout.all_networks)]
         return [self._subnets[name] for name in names if name != wanted.name]
 
     def _detach(self, subnet: SubnetLeases, layout: Layout) -> None:
         """Removes *subnet*, which had this *layout*, from those that others overlap with."""
-        self._blocks[subnet.vpc].remove(subnet.name, layout.networks)
+        self._blocks[subnet.vpc].remove(subnet.name, layout.all_networks)
         for other in subnet.overlapping:
             other.overlapping.remove(subnet)
         subnet.overlapping = []
@@ -332,6 +332,10 @@ class Ipam:
         subnet = self._subnets.get(subnet_or_pool.partition("/")[0])
         return ",".join(map(str, subnet.layout.networks)) if subnet else ""
 
+    def retiring(self, subnet: str) -> str:
+        """Returns the blocks that a Subnet is leaving, as ``SubnetAddresses.retiring`` has them."""
+        return self._subnets[subnet].layout.retiring if subnet in self._subnets else ""
+
     def vpc(self, subnet: str) -> str:
         """The Vpc of a Subnet; empty if there is none, or nobody said."""
         return self._subnets[subnet].vpc if subnet in self._subnets else ""
@@ -441,7 +445,8 @@ def _spelled(v4: int, v6: int, mac: int) -> tuple[str, str, str]:
 
 def _layout_of(wanted: SubnetAddresses) -> Layout:
     excluded = (*wanted.exclude, *(part for part in wanted.gateway.split(",") if part))
-    layout = read_layout(wanted.name, wanted.cidr, wanted.gateway, excluded, wanted.reserved)
+    former_gateways = dict.fromkeys(net.gateways_by_block(wanted.retiring).values(), f"a gateway of subnet {wanted.name}")
+    layout = read_layout(wanted.name, wanted.cidr, wanted.gateway, excluded, {**wanted.reserved, **former_gateways})
     for network in layout.networks:
         gateway = layout.gateways.get(network.version)
         if gateway is not None and not network.hosts[0] <= gateway <= network.hosts[1]:
@@ -450,7 +455,7 @@ def _layout_of(wanted: SubnetAddresses) -> Layout:
                 f"subnet {wanted.name}: gateway {spelled} is not an address that a router may have in {network}; choose one inside it",
                 reason="InvalidGateway",
             )
-    return layout
+    return layout._replace(retiring=wanted.retiring)
 
 
 def _is_from(held: Holding, subnet: SubnetLeases, subnet_or_pool: str) -> bool:
@@ -460,11 +465,12 @@ def _is_from(held: Holding, subnet: SubnetLeases, subnet_or_pool: str) -> bool:
 
 
 def _satisfied(held: Holding, subnet: SubnetLeases, constraints: AddressConstraints) -> bool:
-    """Whether *held* has what is asked for: no family less, and none more."""
+    """Whether *held* has what is asked for: no family less, none more, and no address of a retiring block unless it is named."""
     return (
         constraints.mac in (RANDOM_MAC, held.mac)
         and all(held.number(version) == number for version, number in constraints.numbers.items())
         and all((held.number(version) >= 0) is (version in (constraints.versions or subnet.spaces)) for version in VERSIONS)
+        and not any(subnet.is_retiring(held, version) for version in VERSIONS if version not in constraints.numbers)
     )
 
 

@@ -8,7 +8,7 @@ from typing import NamedTuple, cast
 from ovnloom.core.base.net import address as normal
 from ovnloom.core.base.net import is_address, network
 from ovnloom.core.desired.values import Row, SubnetAddresses
-from ovnloom.core.kube.names import GATEWAY_ID, VENDOR, VPC_ID, localnet_port, router_port
+from ovnloom.core.kube.names import GATEWAY_ID, RETIRING_BLOCKS, VENDOR, VPC_ID, localnet_port, router_port
 from ovnloom.core.ovn.keys import RowKey
 from ovnloom.core.ovn.replica import Replica
 from ovnloom.core.ovn.schema import OWNER_TAG, derived_mac
@@ -62,6 +62,7 @@ def previous_addresses(replica: Replica, name: str, uid: str, port: str = "") ->
 
     *port* is the name of that port. Without it all router ports are looked at.
     """
+    retiring = _retiring_blocks(replica, name)
     outer = replica.by_key(RowKey(PORT_TABLE, localnet_port(name)))
     outer_row = replica.get(PORT_TABLE, outer) if outer else None
     ids = cast("Mapping[str, str]", outer_row["external_ids"]) if outer_row else {}
@@ -71,16 +72,22 @@ def previous_addresses(replica: Replica, name: str, uid: str, port: str = "") ->
         known = replica.by_key(RowKey(ROUTER_PORT_TABLE, router_port(vpc, name)))  # beside the gateway: nobody else may have its address
         row = replica.get(ROUTER_PORT_TABLE, known) if known else None
         taken = tuple(text.partition("/")[0] for text in sorted(cast("set[str]", row["networks"]))) if row else ()
-        return SubnetAddresses(name, blocks, ids.get(GATEWAY_ID, ""), taken, vpc)
+        return SubnetAddresses(name, blocks, ids.get(GATEWAY_ID, ""), taken, vpc, retiring=retiring)
     known = replica.by_key(RowKey(ROUTER_PORT_TABLE, port)) if port else None
     candidates = [replica.get(ROUTER_PORT_TABLE, known)] if known else [] if port else replica.table(ROUTER_PORT_TABLE).values()
     for row in filter(None, candidates):
         ids = cast("Mapping[str, str]", row["external_ids"])
         if ids.get(OWNER_TAG, "").rpartition("/")[2] == uid:
-            gateways = sorted(cast("set[str]", row["networks"]), key=lambda text: ":" in text)
+            gateways = sorted(cast("set[str]", row["networks"]) - {*retiring.split(",")}, key=lambda text: ":" in text)
             cidr, gateway = ",".join(str(network(text)) for text in gateways), ",".join(text.partition("/")[0] for text in gateways)
-            return SubnetAddresses(name, cidr, gateway, vpc=ids.get("lr", ""))
+            return SubnetAddresses(name, cidr, gateway, vpc=ids.get("lr", ""), retiring=retiring)
     return None
+
+
+def _retiring_blocks(replica: Replica, switch: str) -> str:
+    uuid = replica.by_key(RowKey("Logical_Switch", switch))
+    row = replica.get("Logical_Switch", uuid) if uuid else None
+    return cast("Mapping[str, str]", row["external_ids"]).get(RETIRING_BLOCKS, "") if row else ""
 
 
 def router_and_peer(replica: Replica, port: str, desired: Row | None) -> tuple[str, str]:

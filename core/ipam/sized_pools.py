@@ -30,7 +30,7 @@ def addresses_to_keep(space: Space, pool: str, count: int, before: Collection[in
         members = space.ranges(pool)
         had = chain((number for number in before if number in members), _numbers(space.held_ranges(pool)))
         had = chain(had, islice(_numbers(space.free_ranges(pool)), count))
-    candidates = dict.fromkeys(number for number in had if number in used or (space.usable(number) and number not in space.excluded))
+    candidates = dict.fromkeys(number for number in had if space.usable(number) and (number in used or number not in space.excluded))
     room = count - sum(number in used for number in candidates)
     unused = set(islice((number for number in candidates if number not in used), max(room, 0)))
     return [number for number in candidates if number in used or number in unused]

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Collection, Container, Iterable, Mapping, Sequence
+from functools import lru_cache
 from itertools import chain
 from typing import NamedTuple
 
@@ -23,13 +24,26 @@ NO_MAC = -1
 class Layout(NamedTuple):
     """The networks, gateways and excluded addresses of a Subnet, parsed. Without networks it hands out MACs only.
 
-    *reserved* says of excluded addresses that nobody may ask for what they are.
+    *reserved* says of excluded addresses that nobody may ask for what they are. *retiring* is as in ``SubnetAddresses``.
     """
 
     networks: tuple[net.Network, ...]
     gateways: Mapping[int, int]  # by IP version
     excluded: Mapping[int, Ranges]
     reserved: Mapping[net.Address, str] = {}
+    retiring: str = ""
+
+    @property
+    def all_networks(self) -> tuple[net.Network, ...]:
+        """The current networks, and the retiring ones."""
+        return (*self.networks, *_retiring_networks(self.retiring))
+
+    def may_hold(self, version: int, number: int) -> bool:
+        """Returns whether a port may have this address. Where a current network is inside a retiring one, the current one decides."""
+        for network in self.all_networks:
+            if network.version == version and network.first <= number <= network.last:
+                return network.usable[0] <= number <= network.usable[1]
+        return False
 
     def handed_out(self, version: int) -> Ranges:
         """The addresses that are handed out to ports that ask for any."""
@@ -37,8 +51,17 @@ class Layout(NamedTuple):
         return usable - self.excluded[version] if usable.count else usable
 
     def conflicts(self, other: Layout) -> bool:
-        """Whether there is an address that both hand out."""
-        return any((self.handed_out(version) & other.handed_out(version)).count for version in VERSIONS)
+        """Whether there is an address that both hand out, or that one of them keeps in a retiring network."""
+        return any((self._claimed(version) & other._claimed(version)).count for version in VERSIONS)
+
+    def _claimed(self, version: int) -> Ranges:
+        retiring = [network.usable for network in _retiring_networks(self.retiring) if network.version == version]
+        return Ranges([*self.handed_out(version), *retiring]) if retiring else self.handed_out(version)
+
+
+@lru_cache(256)
+def _retiring_networks(spelled: str) -> tuple[net.Network, ...]:
+    return tuple(sorted(net.gateways_by_block(spelled), key=lambda network: network.prefix))
 
 
 def read_layout(name: str, cidr: str, gateway: str, exclude: Sequence[str], reserved: Mapping[str, str] = {}) -> Layout:
@@ -134,10 +157,10 @@ class SubnetLeases:
         if self.layout.networks and not layout.networks:
             raise Invalid(f"subnet {self.name}: cidrBlock cannot be taken away; make a new subnet instead", reason="InvalidCidr")
         lost: dict[str, Holding] = {}
-        fits = {network.version: network for network in layout.networks}
+        versions = {network.version for network in layout.networks}
         for version, space in self.spaces.items():
             for number in list(space.held):
-                if version in fits and fits[version].usable[0] <= number <= fits[version].usable[1]:
+                if version in versions and layout.may_hold(version, number):
                     continue
                 for holding in space.holders(number):
                     lost.setdefault(holding.port, _copy(holding))
@@ -273,6 +296,11 @@ class SubnetLeases:
             and (space.pool_of(number) != constraints.pool or space.held[number] is not holding or self.reserved_as(version, number))
         }
 
+    def is_retiring(self, holding: Holding, version: int) -> bool:
+        """Returns whether *holding* has an address of this family in a block that the Subnet is leaving."""
+        number = holding.number(version)
+        return number >= 0 and not self.spaces[version].usable(number)
+
     def own_mac(self, holding: Holding) -> int:
         """The MAC of *holding*, of whatever Subnet, if it can have it here; else ``RANDOM_MAC``."""
         free = holding.mac >= 0 and holding.mac not in self.router_macs and self.macs.get(holding.mac, holding) is holding
@@ -301,7 +329,7 @@ class SubnetLeases:
                 continue
             held = current.number(version) if current else -1
             skip = constraints.skip.get(version, ())
-            if held >= 0 and held not in skip:
+            if held >= 0 and held not in skip and self.spaces[version].usable(held):
                 continue
             free = self.spaces[version].next(
                 constraints.pool, _Unavailable(skip, self._overlapping_spaces(version)) if self.overlapping else skip
@@ -314,7 +342,7 @@ class SubnetLeases:
 
     def _check_address(self, port: str, version: int, number: int, constraints: AddressConstraints) -> None:
         space = self.spaces.get(version)
-        if not space or not space.usable(number):
+        if not space or not self.layout.may_hold(version, number):
             cidr = ",".join(map(str, self.layout.networks)) or "none"
             message = f"{net.text(version, number)} is not an address of subnet {self.name} ({cidr}); choose one inside it"
             raise Invalid(message, reason="AddressOutOfRange")

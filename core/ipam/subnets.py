@@ -106,7 +106,7 @@ class Subnets:
 
     def _in_use(self, addresses: SubnetAddresses) -> bool:
         try:
-            blocks = net.networks(addresses.cidr)
+            blocks = (*net.networks(addresses.cidr), *net.gateways_by_block(addresses.retiring))
         except ValueError:
             return False
         return any(block.contains(net.address(text)) for text in self._held(addresses.name) for block in blocks)

@@ -2,14 +2,25 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import replace
 from functools import lru_cache
 from typing import Annotated, Self
 
 import msgspec
 
-from ovnloom.core.base.net import Network, address_range, complete_gateway, enclosing_blocks, family, networks, sloppy_address
+from ovnloom.core.base.net import (
+    Network,
+    address,
+    address_range,
+    complete_gateway,
+    enclosing_blocks,
+    family,
+    gateways_by_block,
+    is_address,
+    networks,
+    sloppy_address,
+)
 from ovnloom.core.kube import formats
 from ovnloom.core.kube.fields import Field
 from ovnloom.core.kube.names import (
@@ -19,6 +30,7 @@ from ovnloom.core.kube.names import (
     DEFAULT_PROVIDER,
     OWNER_UID,
     RESERVED_LABEL,
+    RETIRING_BLOCKS,
     in_ovn,
     node_group,
     router_port,
@@ -172,12 +184,16 @@ class SubnetAcl(msgspec.Struct, rename="camel", frozen=True):
     action: str = ""
 
 
+class _LeftOut(list[str]):
+    """The value of a list that an object does not have. It equals ``[]``, which an author may have written."""
+
+
 class SubnetSpec(msgspec.Struct, rename="camel"):
     cidr_block: Annotated[str, Field('The network, "v4,v6" for both families.')] = ""
     gateway: Annotated[str, Field('Address of the router\'s port, "v4,v6"; the first usable one when empty.')] = ""
     exclude_ips: Annotated[
         list[str], Field('Addresses and ranges "a..b" that are never assigned.', max_entries=10_000, format=ADDRESS_OR_RANGE)
-    ] = []
+    ] = msgspec.field(default_factory=_LeftOut)
     protocol: Annotated[str, Field("IPv4, IPv6 or Dual; follows from cidrBlock.", allowed=("", "IPv4", "IPv6", "Dual", "Mac"))] = ""
     provider: Annotated[str, Field("ovn, or <attachment>.<namespace>.ovn for secondary interfaces.")] = ""
     vpc: Annotated[str, Field("The Vpc it belongs to; ovn-cluster when empty.")] = ""
@@ -232,22 +248,90 @@ class Subnet(Object):
 
     @property
     def blocks(self) -> tuple[Network, ...]:
-        """The networks of ``spec.cidrBlock``; none if it cannot be parsed, which ``validate`` tells its author."""
+        """The networks in which its ports have addresses: the ``current_blocks``, and then those that it is leaving.
+
+        So while it is renumbered, it has several of one family.
+        """
+        annotations, current = self.metadata.annotations, self.current_blocks
+        is_edited = self.routed_by_vpc and annotations.get(APPLIED_CIDR, self.spec.cidr_block) != self.spec.cidr_block
+        if not is_edited and RETIRING_BLOCKS not in annotations:  # as nearly always
+            return current
+        return (*current, *(block for block in self.applied_blocks if self.leaves(block)))
+
+    @property
+    def current_blocks(self) -> tuple[Network, ...]:
+        """The networks of ``spec.cidrBlock``, at most one of a family; none if it cannot be parsed, which ``validate`` tells its author."""
         return _networks(self.spec.cidr_block)
 
     @property
+    def retiring_blocks(self) -> Mapping[Network, str]:
+        """The former blocks that stay routed because somebody still has an address there, each with its gateway."""
+        recorded = self.metadata.annotations.get(RETIRING_BLOCKS)
+        return gateways_by_block(recorded) if recorded else {}
+
+    @property
+    def gateways(self) -> Mapping[Network, str]:
+        """The ``current_blocks`` and the ``retiring_blocks``, each with its gateway."""
+        current = dict(zip(self.current_blocks, self.spec.gateway.split(","), strict=False))
+        return current | {block: gateway for block, gateway in self.retiring_blocks.items() if self.leaves(block)}
+
+    @property
+    def lacks_exclude_ips(self) -> bool:
+        """Whether ``spec.excludeIps`` is left out. An empty list is its author's."""
+        return isinstance(self.spec.exclude_ips, _LeftOut)
+
+    def has_address(self, text: str) -> bool:
+        """Returns whether *text* is an address in one of its ``blocks``."""
+        return is_address(text) and any(block.contains(address(text)) for block in self.blocks)
+
+    def leaves(self, block: Network) -> bool:
+        """Returns whether ``spec.cidrBlock`` has another network of the family of *block*, which lacks some of its addresses."""
+        return any(own.version == block.version and not own.covers(block) for own in self.current_blocks)
+
+    def retiring_block_of(self, text: str) -> Network | None:
+        """Returns the smallest of the ``retiring_blocks`` with the address *text*; ``None`` if none has it, or a current block does."""
+        held = address(text)
+        if any(block.contains(held) for block in self.current_blocks):
+            return None
+        return min((block for block in self.retiring_blocks if block.contains(held)), key=lambda block: block.size, default=None)
+
+    def as_seen_from(self, addresses: Iterable[str]) -> Self:
+        """Returns it with the ``spec.cidrBlock`` and ``spec.gateway`` that count for an interface with these *addresses*."""
+        if RETIRING_BLOCKS not in self.metadata.annotations:
+            return self
+        former = {block.version: block for block in map(self.retiring_block_of, addresses) if block}
+        blocks = [former.get(block.version, block) for block in self.current_blocks]
+        cidr = ",".join(map(str, blocks))
+        gateway = ",".join(self.gateways[block] for block in blocks)
+        return self.as_applied(cidr, gateway, self.spec.vpc, "")
+
+    def as_applied(self, cidr: str, gateway: str, vpc: str, retiring: str) -> Self:
+        """Returns it with these fields, and with the annotations that the controller writes for them."""
+        annotations, spec = self.metadata.annotations, self.spec
+        recorded = (annotations.get(APPLIED_CIDR, cidr), annotations.get(RETIRING_BLOCKS, ""))
+        if recorded == (cidr, retiring) and (spec.cidr_block, spec.gateway, spec.vpc) == (cidr, gateway, vpc):
+            return self
+        annotations = {**annotations, APPLIED_CIDR: cidr, RETIRING_BLOCKS: retiring}
+        if not retiring:
+            del annotations[RETIRING_BLOCKS]
+        metadata = msgspec.structs.replace(self.metadata, annotations=annotations)
+        spec = msgspec.structs.replace(spec, cidr_block=cidr, gateway=gateway, vpc=vpc)
+        return msgspec.structs.replace(self, metadata=metadata, spec=spec)
+
+    @property
     def applied_blocks(self) -> tuple[Network, ...]:
-        """For agents: the networks that the controller has made of ``spec.cidrBlock``. If an author writes another one that is refused, the
-        pods keep their addresses, and nodes must keep the routes to them.
+        """For agents: the networks that the controller has made of ``spec.cidrBlock``, and then the ``retiring_blocks``. If an author
+        writes a block that is refused, the pods keep their addresses, and nodes must keep the routes to them.
         """
-        return _networks(self.metadata.annotations.get(APPLIED_CIDR, "")) or self.blocks
+        applied = _networks(self.metadata.annotations.get(APPLIED_CIDR, "")) or self.current_blocks
+        return (*applied, *(block for block in self.retiring_blocks if block not in applied))
 
     def normalized(self) -> Self:
         """Returns it as all plugins read it: its blocks without host bits, a gateway for each, which is excluded, and their protocol.
 
         The stored object keeps its author's spelling, because a correction would be a drift for GitOps. Missing and invalid fields stay.
         """
-        spec, cidr = self.spec, ",".join(map(str, self.blocks))
+        spec, cidr = self.spec, ",".join(map(str, self.current_blocks))
         try:
             gateway = complete_gateway(spec.gateway, cidr)
         except ValueError:

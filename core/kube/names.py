@@ -51,6 +51,7 @@ OWNER_UID = "ovnloom.io/owner-uid"  # on IP objects: the uid of the pod or node 
 APPLIED_CIDR = "ovnloom.io/applied-cidr"  # on Subnets: the last good ``spec.cidrBlock``, which agents go by
 DEFAULTS = "ovnloom.io/defaults"  # on Subnets: fields that the controller has filled in, with their values
 FORMER_BLOCKS = "ovnloom.io/former-blocks"  # on Subnets that have grown: the IPv4 blocks that older Pods may still go by
+RETIRING_BLOCKS = "ovnloom.io/retiring-blocks"  # on renumbered Subnets, and their switches: former blocks in use, as ``gateway/prefix``
 # Between users who distrust each other, see sdk/tenants.py. Those on Namespaces only the cluster's owner can change.
 TENANTS = "ovnloom.io/tenants"  # on the default Subnet: what counts where the configuration does not say it; on our Namespace: what counts
 

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Collection, Iterable, Sequence
+from collections.abc import Callable, Collection, Iterable, Iterator, Sequence
 from itertools import chain, islice
 from typing import TYPE_CHECKING, TypeAlias, cast
 
@@ -32,7 +32,7 @@ class AddressReads(RouterPortReads):
     _reader: Key | None
 
     def applied_subnet(self, name: str) -> Subnet | None:
-        """The Subnet *name* with the ``spec.cidrBlock``, ``spec.gateway`` and ``spec.vpc`` that count now.
+        """The Subnet *name* with the ``spec.cidrBlock``, ``spec.gateway``, ``spec.vpc`` and ``retiring_blocks`` that count now.
 
         ``None``: it has no addresses yet, and no switch either. It is new, and its defaults are still to be filled in, or it is refused.
 
@@ -44,14 +44,13 @@ class AddressReads(RouterPortReads):
             return subnet
         self.reads["addresses", name] = None
         cidr, gateway, vpc = self._ipam.cidr(name), self._ipam.gateway(name), self._ipam.vpc(name)
+        retiring = self._ipam.retiring(name)
         if not self._ipam.has(name):  # right after a start the database tells
             if (before := self._in_database(subnet)) is None:
                 return self._as_annotated(subnet)
-            cidr, gateway, vpc = before.cidr, before.gateway, before.vpc
+            cidr, gateway, vpc, retiring = before.cidr, before.gateway, before.vpc, before.retiring
         vpc = vpc if vpc not in ("", names.OUTSIDE) else subnet.spec.vpc
-        if (cidr, gateway, vpc) == (subnet.spec.cidr_block, subnet.spec.gateway, subnet.spec.vpc):
-            return subnet
-        return replace(subnet, spec=replace(subnet.spec, cidr_block=cidr, gateway=gateway, vpc=vpc))
+        return subnet.as_applied(cidr, gateway, vpc, retiring)
 
     def _in_database(self, subnet: Subnet) -> SubnetAddresses | None:
         meta, port = subnet.metadata, self.subnet_ports(subnet)[0]
@@ -201,6 +200,25 @@ class AddressReads(RouterPortReads):
                 addresses_by_node[owner.name] = address
                 self.reads["lease", port] = None
         return addresses_by_node
+
+    def holders_among(self, subnet: str, wanted: Callable[[str], bool]) -> Iterator[tuple[Key, str]]:
+        """Yields each address of *subnet* that is held and *wanted*, after the key of its holder.
+
+        The hook is called again when one that it has taken from the iterator is given back, so take no more than you need. An IP object
+        without a lease counts as a holder: after a start, Subnets are rendered before leases are known.
+        """
+        for lease in self._ipam.leases(subnet) if self._ipam else ():
+            for address in filter(wanted, lease.addresses):
+                self.reads["lease", lease.port] = None
+                yield lease.owner, address
+        for ip in self._cache(IPS).select("subnet", subnet) if IPS.resource in self._caches else ():
+            port = ip.metadata.name
+            if self._ipam is not None and port in self._ipam:
+                continue
+            for address in filter(wanted, filter(is_address, ip.addresses)):
+                self.reads["lease", port] = None
+                self.get(IPS, port)
+                yield Key(IPS.resource, "", port), address
 
     def _held_elsewhere(self, subnet: str, cidr: str) -> Sequence[_Held]:
         """Who has addresses of *subnet*; nobody if it has just the blocks *cidr*, because then none of them is outside."""

@@ -180,6 +180,7 @@ class SelectorSets:
         changed: set[str] = set()
         for name in subnets:
             blocks = [net.network(block) for block in self._ipam.cidr(name).split(",") if block]
+            blocks += net.gateways_by_block(self._ipam.retiring(name))
             changed |= self._overlapping_vpcs.set(name, self._connected_vpcs.group(self._ipam.vpc(name)), blocks)
         if self.has_overlapping_vpcs != any_before:
             self._mark_readers(("overlapping vpcs",))

@@ -241,9 +241,8 @@ class AclPlugin(Plugin):
         if subnet is None:
             return
         join = view.applied_subnet(self.cluster.node_switch) if obj.spec.private else None
-        join_cidr = join.spec.cidr_block if join else ""
         _, switch_port = view.subnet_ports(subnet)
-        yield from switch_rows.switch_rows(subnet, switch_port, join_cidr, view)
+        yield from switch_rows.switch_rows(subnet, switch_port, join.blocks if join else (), view)
 
     def _is_in_custom_vpc(self, subnet: Subnet) -> bool:
         return subnet.spec.vpc not in ("", self.cluster.router) and in_ovn(subnet.spec.provider)

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterator, Mapping, Sequence
 from itertools import product
 
 from ovnloom.plugins.acl.admin_rows import ADMIN_TIER
@@ -76,13 +76,13 @@ def warnings(subnet: Subnet) -> Iterator[str]:
             )
 
 
-def switch_rows(subnet: Subnet, to_router: str, nodes: str, view: View) -> Iterator[Row]:
+def switch_rows(subnet: Subnet, to_router: str, nodes: Sequence[net.Network], view: View) -> Iterator[Row]:
     """*to_router* is the switch's port to its router.
 
-    *nodes* is the block of the nodes' Subnet, ``v4``, ``v6`` or ``v4,v6``: nodes always get in.
+    *nodes* are the blocks of the nodes' Subnet: nodes always get in.
     """
     spec = subnet.spec
-    blocks = net.networks(spec.cidr_block)
+    blocks = subnet.blocks
     name = subnet.metadata.name
     if spec.private:
         yield from _private(name, spec, blocks, to_router, nodes)
@@ -107,18 +107,17 @@ def snooping_acls(subnet: str) -> Iterator[Row]:
     yield switch_acl(subnet, "from-lport", IGMP_AFTER_BALANCING_PRIORITY, "igmp", "allow-stateless", after_balancing)
 
 
-def _private(name: str, spec: SubnetSpec, blocks: tuple[net.Network, ...], to_router: str, nodes: str) -> Iterator[Row]:
+def _private(name: str, spec: SubnetSpec, blocks: tuple[net.Network, ...], to_router: str, nodes: Sequence[net.Network]) -> Iterator[Row]:
     log: Mapping[str, Value] = {**logged("drop"), "name": truncate_with_hash(name, NAME_BYTES)}
     yield switch_acl(name, "to-lport", KEPT_OUT_PRIORITY, "ip", "drop", log)
     # The switch has one direction for what its pods get and for what leaves it: its pods may ask anybody, and are answered.
     for port in (to_router, localnet_port(name)) if spec.vlan else (to_router,):
         yield switch_acl(name, "to-lport", ADMITTED_PRIORITY, f'outport == "{port}" && ip', "allow-related")
     yield switch_acl(name, "to-lport", ADMITTED_PRIORITY, HAIRPINNED, "allow-related")
-    node_blocks = {block.version: block for block in net.networks(nodes)} if nodes else {}
     for block in blocks:
         family = f"ip{block.version}"
-        if node_block := node_blocks.get(block.version):
-            for addresses in (node_block, f"${node_addresses(block.version)}"):  # a kubelet asks with the node's own address
+        if node_blocks := [other for other in nodes if other.version == block.version]:
+            for addresses in (*node_blocks, f"${node_addresses(block.version)}"):  # a kubelet asks with the node's own address
                 yield switch_acl(name, "to-lport", FROM_NODE_PRIORITY, f"{family}.src == {addresses}", "allow-related")
         for source in dict.fromkeys((block, *map(net.network, spec.allow_subnets))):
             if source.version == block.version:  # to any destination, which may be behind a gateway's Pod or the node
@@ -127,8 +126,9 @@ def _private(name: str, spec: SubnetSpec, blocks: tuple[net.Network, ...], to_ro
 
 def _acls_of_spec(name: str, spec: SubnetSpec, blocks: tuple[net.Network, ...], view: View) -> Iterator[Row]:
     for direction in DIRECTIONS if spec.allow_ew_traffic else ():
-        for block in blocks:
-            yield switch_acl(name, direction, WITHIN_SUBNET_PRIORITY, _between(f"ip{block.version}", block, block), "allow")
+        for block, other in product(blocks, blocks):
+            if block.version == other.version:
+                yield switch_acl(name, direction, WITHIN_SUBNET_PRIORITY, _between(f"ip{block.version}", block, other), "allow")
     for acl in dict.fromkeys(spec.acls):
         yield switch_acl(name, acl.direction, acl.priority, acl.match, acl.action)
         if acl.action in DROPPING and (wider := _with_others(acl.match, view.overlapping_vpc(name), view)) != acl.match:

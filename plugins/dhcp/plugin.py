@@ -99,7 +99,8 @@ class DhcpPlugin(Plugin):
         spec = asked.spec
         if not (spec.enable_dhcp or spec.enable_ipv6_ra) or not (subnet := view.applied_subnet(asked.metadata.name)):
             return
-        for block in rows.blocks(subnet, spec.mtu or self._mtu(view, subnet=subnet), view.default_gateways(subnet) or subnet.spec.gateway):
+        mtu = spec.mtu or self._mtu(view, subnet=subnet)
+        for block in (*rows.blocks(subnet, mtu, view.default_gateways(subnet) or subnet.spec.gateway), *rows.retiring_blocks(subnet, mtu)):
             if spec.enable_dhcp:
                 options = spec.dhcpv6_options if block.is_v6 else spec.dhcpv4_options
                 yield block.row(options)
@@ -126,6 +127,7 @@ class DhcpPlugin(Plugin):
         for key, known in POD_ANNOTATIONS.items() if lease.provider != DEFAULT_PROVIDER else ():  # else ``validate`` has said it
             for error in model.parse_options(annotations.get(key, ""), known)[1]:
                 view.warn(f"annotation {annotation_for(lease.provider, key)}: {error}; until then it is left out")
+        subnet = subnet.as_seen_from(lease.addresses)
         mtu = subnet.spec.mtu or (self._mtu(view, pod, subnet) if has_options else 0)  # others have the Subnet's row
         for block in rows.blocks(subnet, mtu, view.default_gateways(subnet) or subnet.spec.gateway):
             if not (lease.v6 if block.is_v6 else lease.v4):

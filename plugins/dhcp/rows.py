@@ -74,3 +74,9 @@ def blocks(subnet: Subnet, mtu: int, default_gateways: str) -> Iterator[Block]:
     cidrs = filter(None, subnet.spec.cidr_block.split(","))  # a Subnet without addresses has none
     for cidr, gateway in zip(cidrs, default_gateways.split(","), strict=False):
         yield Block(subnet.metadata.name, cidr, gateway, mtu)
+
+
+def retiring_blocks(subnet: Subnet, mtu: int) -> Iterator[Block]:
+    """Yields the blocks that *subnet* is leaving."""
+    for block, gateway in subnet.retiring_blocks.items():
+        yield Block(subnet.metadata.name, str(block), gateway, mtu)

@@ -200,7 +200,7 @@ def _check_addresses(field: str, entries: Sequence[str], subnet: Subnet) -> None
     """Raises ``Invalid`` unless replicas can have the addresses in *entries*, each ``"v4,v6"``, in *subnet*."""
     name = subnet.metadata.name
     for entry in entries:
-        if not net.contains(subnet.spec.cidr_block, entry):
+        if not all(map(subnet.has_address, entry.split(","))):
             raise Invalid(f"{field}: {entry} is not in Subnet {name} ({subnet.spec.cidr_block}); choose an address of it")
     gateways = set(map(net.address, subnet.spec.gateway.split(",")))
     for entry in entries:

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Mapping, Sequence
 from dataclasses import replace
 from typing import NamedTuple
 
@@ -101,8 +101,3 @@ def active(gateways: Sequence[Gateway], current: str) -> str:
     """The node that is the active gateway: *current* as long as it is ready, else the first one that is ready."""
     candidates = [gateway.node for gateway in gateways if gateway.ready] or [gateway.node for gateway in gateways]
     return current if current in candidates else next(iter(candidates), "")
-
-
-def blocks_by_family(blocks: Iterable[str]) -> dict[int, str]:
-    """Blocks by address family."""
-    return {6 if ":" in block else 4: block for block in blocks if block}

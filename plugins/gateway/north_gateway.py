@@ -75,12 +75,12 @@ def _routers(subnet: Subnet) -> frozenset[str]:
 def unreadable_routers(subnet: Subnet) -> Iterator[str]:
     """A message for each entry of the Subnet's list of routers that is none of its addresses."""
     for text in filter(None, map(str.strip, subnet.metadata.annotations.get(ROUTERS, "").split(","))):
-        if not net.is_address(text) or not net.contains(subnet.spec.cidr_block, text):
+        if not subnet.has_address(text):
             yield f"annotation {ROUTERS}: {shown(text)} is no address of the Subnet, and left out; write it like 10.16.0.9,10.16.0.10"
 
 
 def _subnet_of(address: str, vpc: str, view: View) -> Subnet | None:
-    return next((subnet for subnet in view.select(SUBNETS, "vpc", vpc) if net.contains(subnet.spec.cidr_block, address)), None)
+    return next((subnet for subnet in view.select(SUBNETS, "vpc", vpc) if subnet.has_address(address)), None)
 
 
 def _wrong(message: str) -> Invalid:

@@ -10,7 +10,7 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 from hashlib import sha256
 from typing import NamedTuple
 
-from ovnloom.plugins.gateway.model import EXIT_MAC, EXIT_PORT, Gateway, blocks_by_family
+from ovnloom.plugins.gateway.model import EXIT_MAC, EXIT_PORT, Gateway
 from ovnloom.sdk import Contribution, Row, RowKey, SetElement, Subnet, Value, net
 
 STANDBY = 4  # standby gateways of an exit
@@ -32,9 +32,9 @@ class WaysOut(NamedTuple):
 
 def via_gateway(subnet: Subnet, gateway: Gateway, ways: WaysOut) -> Iterator[Row]:
     """The policies of a *subnet* with one *gateway*."""
-    for family, block in blocks_by_family(subnet.spec.cidr_block.split(",")).items():
-        if hop := gateway.addresses.get(family):
-            yield from _policies(ways, family, block, [hop], subnet, [gateway])
+    for block in subnet.blocks:
+        if hop := gateway.addresses.get(block.version):
+            yield from _policies(ways, block.version, str(block), [hop], subnet, [gateway])
 
 
 def via_exits(subnet: Subnet, exits: Mapping[str, Sequence[Gateway]], switch: str, ways: WaysOut) -> Iterator[Contribution]:
@@ -45,10 +45,11 @@ def via_exits(subnet: Subnet, exits: Mapping[str, Sequence[Gateway]], switch: st
     for name, gateways in exits.items():
         yield from _exit(name, gateways, ways.router, switch)
     first = [gateways[0] for gateways in exits.values()]
-    for family, block in blocks_by_family(subnet.spec.cidr_block.split(",")).items():
+    for block in subnet.blocks:
+        family = block.version
         if any(gateway.addresses.get(family) for gateway in first):
             hops = [_hops(name)[family][1] for name in exits]
-            yield from _policies(ways, family, block, hops, subnet, first)
+            yield from _policies(ways, family, str(block), hops, subnet, first)
 
 
 def exit_name(subnet: str, node: str = "") -> str:

@@ -188,6 +188,12 @@ def common(ours: Sequence[net.Range], theirs: Sequence[net.Range]) -> Iterator[n
             other += 1
 
 
+def _spans_of(subnet: Subnet) -> list[net.Range]:
+    """Returns the addresses of *subnet* in order. While it shrinks, one of its blocks is inside another."""
+    blocks = subnet.blocks
+    return sorted(net.Range(*block[:3]) for block in blocks if not any(other != block and other.covers(block) for other in blocks))
+
+
 def inside(entries: Iterable[str], subnet: Subnet | None) -> tuple[list[str], list[str]]:
     """Of *entries* what lies in *subnet*, and those that do not lie there as a whole. What cannot be read counts as inside.
 
@@ -200,7 +206,7 @@ def inside(entries: Iterable[str], subnet: Subnet | None) -> tuple[list[str], li
         except ValueError:
             found.append(entry)
             continue
-        parts = list(common([span], [net.Range(*block[:3]) for block in subnet.blocks])) if subnet and subnet.blocks else [span]
+        parts = list(common([span], _spans_of(subnet))) if subnet and subnet.blocks else [span]
         if parts != [span]:
             beyond.append(entry)
         if parts == [span]:

@@ -150,7 +150,7 @@ class IpPoolPlugin(Plugin):
             return
         if not wrong and model.applied_instead_of_spec(pool):  # else core refuses it, and what it had stays
             yield from self._overlaps(pool, view, applied=True)
-        if not wrong and (lost := view.pods_left_out(pool.full_name, pool.entries, model.applied_instead_of_spec(pool))):
+        if not wrong and (lost := _pods_left_out(pool, view)):
             some = ", ".join(f"{address} (pod {pod})" for pod, address in sorted(lost.items())[:MAX_NAMED])
             yield f"spec.ips: leaves out {len(lost)} addresses that pods have: {some}; keep them in the list, or delete these pods first"
 
@@ -160,7 +160,7 @@ class IpPoolPlugin(Plugin):
         if subnet is None or view.usage(name) is None:  # it waits for the Subnet
             return
         versions = [net.address(entry).version for entry in self._wanted_entries(pool, view)]
-        for version in (block.version for block in subnet.blocks):
+        for version in (block.version for block in subnet.current_blocks):
             if (given := versions.count(version)) < count:
                 yield (
                     f"spec.ipCount: {count} IPv{version} addresses are to be in the pool, and Subnet {name} has {given} for it; "
@@ -254,9 +254,9 @@ class IpPoolPlugin(Plugin):
         An address outside of the *subnets* is refused in any case, with a message that names them.
         """
         namespace = pod.metadata.namespace
-        blocks = [subnet.spec.cidr_block for name in subnets if (subnet := view.get(SUBNETS, name))]
+        known = [subnet for name in subnets if (subnet := view.get(SUBNETS, name))]
         for key, address in asked:
-            if any(pool.has(address) for pool in own) or (blocks and not any(net.contains(block, address) for block in blocks)):
+            if any(pool.has(address) for pool in own) or (known and not any(subnet.has_address(address) for subnet in known)):
                 continue
             if own:
                 names = ", ".join(pool.metadata.name for pool in own[:MAX_NAMED])
@@ -285,6 +285,14 @@ def _subnet(pool: IpPool, view: View) -> Subnet | None:
     """The Subnet of *pool*, with the blocks that count now."""
     name = pool.spec.subnet[:253]
     return view.applied_subnet(name) or view.get(SUBNETS, name) if name else None
+
+
+def _pods_left_out(pool: IpPool, view: View) -> dict[str, str]:
+    """Returns the pods whose addresses *pool* would lose. It may follow its Subnet to a new block, unless its address set needs them."""
+    subnet, kept = _subnet(pool, view), list(pool.entries)
+    if subnet and not pool.spec.enable_address_set:
+        kept += [str(block) for block in subnet.retiring_blocks if not any(map(block.overlaps, subnet.current_blocks))]
+    return view.pods_left_out(pool.full_name, kept, model.applied_instead_of_spec(pool))
 
 
 def _not_deleted(pools: Iterable[IpPool]) -> list[IpPool]:

@@ -2,9 +2,9 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 
-from ovnloom.plugins.ippool.model import IP_POOLS, IpPool, inside, spans
+from ovnloom.plugins.ippool.model import IP_POOLS, IpPool, common, inside, spans
 from ovnloom.sdk import Subnet, field_errors, shown
 
 MAX_NAMED = 3  # entries in messages
@@ -38,6 +38,15 @@ def left_out(pool: IpPool, subnet: Subnet | None) -> Iterator[str]:
         yield from (f"{_not_in(entry, subnet)}; what is outside is left out" for entry in beyond[:MAX_NAMED])
         if len(beyond) > MAX_NAMED:
             yield f"spec.ips: {len(beyond) - MAX_NAMED} more entries are not in Subnet {subnet.metadata.name}"
+        yield from _left_behind(taken, subnet)
+
+
+def _left_behind(entries: Iterable[str], subnet: Subnet) -> Iterator[str]:
+    """Yields a message for each family of which the pool has addresses only in a block that *subnet* is leaving."""
+    for block in subnet.current_blocks if subnet.retiring_blocks else ():
+        of_family = [span for span in spans(entries) if span.version == block.version]
+        if of_family and not any(common(of_family, spans([str(block)]))):
+            yield f"spec.ips: Subnet {subnet.metadata.name} is being renumbered, and new pods wait for addresses of {block}; add some"
 
 
 def _not_in(entry: str, subnet: Subnet) -> str:

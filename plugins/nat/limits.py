@@ -179,7 +179,7 @@ def _routes_of_target(translation: Translation, view: View) -> Iterator[str]:
     if pod and subnet and subnet.routed_by_vpc:
         with suppress(msgspec.DecodeError):  # the Pod has an Event
             for route in msgspec.json.decode(pod.metadata.annotations.get(ROUTES, "[]"), type=list[dict[str, str]]):
-                if route.get("gw") not in subnet.spec.gateway.split(","):
+                if route.get("gw") not in subnet.gateways.values():
                     yield f"the rule misses what the Pod's annotation {ROUTES} sends past the router; use north_gateway instead"
 
 

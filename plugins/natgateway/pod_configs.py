@@ -50,7 +50,7 @@ def rule_entry(rule: Rule, mapping: NatMapping) -> tuple[str, RuleEntry]:
 def gateway_entry(gateway: Gateway, lan_ips: tuple[str, ...], view: View, cluster: ClusterConfig, *, filtered: bool) -> GatewayEntry:
     """The entry for a standby Pod. *lan_ips*: ``spec.lanIp`` of a gateway with several replicas."""
     policy, _ = qos.bound_policy(gateway.obj, gateway.spec.qos_policy, view)
-    families = tuple(block.version for block in gateway.lan.blocks)
+    families = tuple(block.version for block in gateway.lan.current_blocks)
     routes = tuple({route.destination: route for route in _routes(gateway, view, cluster)}.values())
     return GatewayEntry(False, filtered, families, lan_ips, routes, tuple(qos.limits_of(gateway.obj, policy, view)))
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Mapping, Sequence
 
-from ovnloom.plugins.node import local_dns, rows
+from ovnloom.plugins.node import addresses, local_dns, rows
 from ovnloom.plugins.node.chassis import ChassisCleanup
 from ovnloom.plugins.node.fields import FIELDS
 from ovnloom.plugins.node.settings import NodeConfig
@@ -30,7 +30,7 @@ from ovnloom.sdk import (
     readable,
     reserve_priority,
 )
-from ovnloom.sdk.names import ALLOCATED, CHASSIS, IP_ADDRESS, MAC_ADDRESS, in_ovn
+from ovnloom.sdk.names import CHASSIS, in_ovn
 from ovnloom.sdk.ovn import southbound_of_environment
 from ovnloom.sdk.replies import marked_requests
 
@@ -61,15 +61,7 @@ class NodePlugin(Plugin):
 
     @hookimpl
     def address_request(self, obj: Object, view: View) -> Sequence[AddressRequest] | None:
-        if not isinstance(obj, Node):
-            return None
-        annotations = obj.metadata.annotations
-        recorded = annotations.get(ALLOCATED) == "true" and bool(annotations.get(IP_ADDRESS))
-        held = tuple(annotations[IP_ADDRESS].split(",")) if recorded else ()
-        mac = annotations.get(MAC_ADDRESS, "") if recorded else ""
-        join = view.applied_subnet(self.cluster.node_switch) if recorded else None
-        families = tuple(block.version for block in join.blocks) if join else ()  # the Subnet may have got a second one since
-        return (AddressRequest(view.node_port(obj), (self.cluster.node_switch,), held, mac, recorded=recorded, families=families),)
+        return list(addresses.requests(obj, self.cluster.node_switch, view)) if isinstance(obj, Node) else None
 
     @hookimpl
     def desired_state(self, obj: Object, view: View) -> Iterable[Contribution]:
@@ -95,7 +87,8 @@ class NodePlugin(Plugin):
         lease = view.lease(view.node_port(obj))
         subnet = view.applied_subnet(self.cluster.node_switch)
         if lease and subnet:
-            yield rows.port(lease)
+            former = view.lease(addresses.former_port(lease.port))
+            yield rows.port(lease, former)
             yield from rows.policies(
                 obj,
                 group,
@@ -107,9 +100,9 @@ class NodePlugin(Plugin):
                 bound=self._has_agent(obj),
             )
             yield from marked_requests(subnet, lease.port, group, view, address_sets=True)
-            yield rows.node_annotations(obj, lease, subnet)
+            yield rows.node_annotations(obj, lease, subnet.as_seen_from(lease.addresses))
             owner: Mapping[str, object] = {"apiVersion": "v1", "kind": "Node", "name": name, "uid": obj.metadata.uid}
-            yield ip_object(lease, pod=name, namespace="", node=name, owners=(owner,))
+            yield from (ip_object(held, pod=name, namespace="", node=name, owners=(owner,)) for held in (lease, former) if held)
 
     @hookimpl
     def workers(self) -> Iterable[Worker]:

@@ -36,10 +36,11 @@ from ovnloom.sdk.net import networks
 RETURN_CHAIN = "home"  # a chain of router policies: each sends traffic of a node's pods to that node
 
 
-def port(lease: AddressLease) -> Row:
+def port(lease: AddressLease, former: AddressLease | None) -> Row:
+    addresses = " ".join((lease.mac, *lease.addresses, *(former.addresses if former else ())))
     return Row(
         "Logical_Switch_Port",
-        {"name": lease.port, "addresses": frozenset([" ".join((lease.mac, *lease.addresses))]), "external_ids": {"ls": lease.subnet}},
+        {"name": lease.port, "addresses": frozenset([addresses]), "external_ids": {"ls": lease.subnet}},
         ParentColumn(RowKey("Logical_Switch", lease.subnet), "ports"),
     )
 

@@ -228,6 +228,9 @@ class ServicePlugin(Plugin):
 
     def _check_request(self, rule: SwitchLbRule, subnet: str, view: View) -> AddressRequest:
         port = balancing.check_port(rule.metadata.name, subnet)
+        applied, lease = view.applied_subnet(subnet), view.lease(port)
+        if applied and lease and any(map(applied.retiring_block_of, lease.addresses)):  # nobody knows this address, so it moves at once
+            return AddressRequest(port, (subnet,))
         if ip := recorded_ip_object(view, port, rule, subnet):
             return AddressRequest(port, (subnet,), ip.addresses, ip.spec.mac_address, recorded=True)
         return with_restored_addresses(AddressRequest(port, (subnet,)), rule, view)

@@ -10,8 +10,8 @@ from collections.abc import Callable, Iterable, Iterator
 import msgspec
 
 from ovnloom.sdk.kubernetes import Kind, Object
-from ovnloom.sdk.names import ALLOW_ROUTES, ANNOTATION, OWNER_UID, in_ovn, machine_of, pod_or_vm_uid
-from ovnloom.sdk.net import Network, is_address, literal, network, networks
+from ovnloom.sdk.names import ALLOW_ROUTES, ANNOTATION, OWNER_UID, RETIRING_BLOCKS, in_ovn, machine_of, pod_or_vm_uid
+from ovnloom.sdk.net import Network, gateways_by_block, is_address, literal, network, networks
 
 BGP = ANNOTATION + "bgp"
 GATEWAY_NAME = ANNOTATION + "vpc-nat-gw-name"  # label of an IptablesEIP
@@ -221,6 +221,6 @@ def host_block(address: str) -> str:
 
 def _blocks(subnet: Subnet) -> tuple[Network, ...]:
     try:
-        return networks(subnet.spec.cidr_block)
+        return (*networks(subnet.spec.cidr_block), *gateways_by_block(subnet.metadata.annotations.get(RETIRING_BLOCKS, "")))
     except ValueError:  # the controller tells its author
         return ()

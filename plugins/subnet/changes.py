@@ -57,7 +57,8 @@ def of_subnet(subnet: Subnet, old: Subnet | None, view: View, default_vpc: str) 
     before = old.spec.vpc or default_vpc
     if vpc != before:
         yield f"spec.vpc: addresses are in use in Vpc {before}; delete the pods that have them first, or create another Subnet"
-    known = [gateway for gateway in _gateway(old).split(",") if _is_applied(gateway, old)]
+    former = [*_gateway(old).split(","), *old.retiring_blocks.values()]
+    known = [gateway for gateway in dict.fromkeys(former) if _is_applied(gateway, old) and not _is_left_behind(gateway, subnet)]
     if not {*known} <= {*_gateway(subnet).split(",")}:  # a second address family may come
         yield f"spec.gateway: pods that run send to {','.join(known)}; delete them first, or leave it as it is"
 
@@ -77,6 +78,12 @@ def _foreign_namespaces(subnet: Subnet, old: Subnet | None, vpc: str, view: View
 def _is_applied(gateway: str, subnet: Subnet) -> bool:
     """Whether pods may send to *gateway*. One outside of the blocks that count was refused, and may be mended."""
     return net.is_address(gateway) and any(net.contains(str(block), gateway) for block in subnet.applied_blocks)
+
+
+def _is_left_behind(gateway: str, subnet: Subnet) -> bool:
+    """Returns whether *gateway* stays with a block that *subnet* is leaving."""
+    address = net.address(gateway)
+    return any(block.version == address.version and not block.contains(address) for block in subnet.current_blocks)
 
 
 def _gateway(subnet: Subnet) -> str:

@@ -2,12 +2,12 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Iterable, Mapping
 
 import msgspec
 
 from ovnloom.plugins.subnet import model
-from ovnloom.sdk import SUBNETS, Finalizer, Subnet, key_of
+from ovnloom.sdk import SUBNETS, Finalizer, Subnet, key_of, net
 from ovnloom.sdk.names import APPLIED_CIDR, DEFAULTS
 
 CONSTANT = ("provider", "vpc", "gatewayType")  # the other defaults follow the block, so the annotation DEFAULTS says which are ours
@@ -31,6 +31,26 @@ def to_write(subnet: Subnet, default_vpc: str, *, is_applied: bool) -> tuple[Map
     return writes | missing, msgspec.json.encode(record).decode() if record else None
 
 
+def in_own_blocks(subnet: Subnet) -> Subnet:
+    """Returns *subnet* with the gateway and ``excludeIps`` that the controller chose for an earlier block moved to the present one."""
+    recorded, spec = _recorded(subnet), subnet.spec
+    if not recorded or not subnet.current_blocks:
+        return subnet
+    moved: dict[str, object] = {}
+    gateway = spec.gateway
+    if gateway == recorded.get("gateway") and not net.contains(spec.cidr_block, gateway):
+        known = [*gateway.split(","), *subnet.retiring_blocks.values()]
+        moved["gateway"] = gateway = ",".join(_gateway_in(block, known) for block in subnet.current_blocks)
+    if spec.exclude_ips == recorded.get("excludeIps") and not all(net.contains(spec.cidr_block, text) for text in spec.exclude_ips):
+        moved["excludeIps"] = gateway.split(",") if net.contains(spec.cidr_block, gateway) else spec.exclude_ips
+    return model.with_fields(subnet, moved) if moved else subnet
+
+
+def _gateway_in(block: net.Network, known: Iterable[str]) -> str:
+    first = net.text(block.version, block.usable[0])
+    return next((gateway for gateway in known if net.contains(str(block), gateway)), first)
+
+
 def with_dropped(subnet: Subnet, default_vpc: str) -> Subnet:
     """Returns *subnet* with the defaults that ``kubectl replace`` has just dropped, so that no plugin renders it without them."""
     if not _was_replaced(subnet):
@@ -48,8 +68,8 @@ def _was_replaced(subnet: Subnet) -> bool:
 
 
 def _missing(subnet: Subnet, default_vpc: str) -> dict[str, object]:
-    values = model.fields_with_defaults(subnet)
-    return {field: value for field, value in model.defaults(subnet, default_vpc).items() if not values[field]}
+    is_written = model.fields_with_defaults(subnet) | {"excludeIps": not subnet.lacks_exclude_ips}
+    return {field: value for field, value in model.defaults(subnet, default_vpc).items() if not is_written[field]}
 
 
 def _recorded(subnet: Subnet) -> Mapping[str, object]:
@@ -62,4 +82,4 @@ def _recorded(subnet: Subnet) -> Mapping[str, object]:
 
 def _normalized(subnet: Subnet, field: str, value: object) -> object:
     """Returns what plugins would read if the stored *field* of *subnet* had *value*."""
-    return model.fields_with_defaults(model.with_fields(subnet, {field: value}).normalized())[field]
+    return model.fields_with_defaults(in_own_blocks(model.with_fields(subnet, {field: value})).normalized())[field]

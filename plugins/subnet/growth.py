@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterable, Iterator, Mapping
 
 from ovnloom.sdk import Subnet, View, net
 from ovnloom.sdk.names import APPLIED_CIDR, FORMER_BLOCKS
@@ -15,12 +15,19 @@ def former_blocks(subnet: Subnet, view: View) -> list[net.Network]:
     annotations = subnet.metadata.annotations
     recorded = [*annotations.get(FORMER_BLOCKS, "").split(","), *annotations.get(APPLIED_CIDR, "").split(",")]
     if applied := view.applied_subnet(subnet.metadata.name):
-        recorded += applied.spec.cidr_block.split(",")
+        recorded += map(str, applied.blocks)
     outgrown = set()
     for block in _ipv4_blocks(recorded):
-        if any(own != block and own.covers(block) for own in subnet.blocks):
+        if any(own != block and own.covers(block) for own in subnet.current_blocks):
             outgrown.add(block)
     return sorted(outgrown) if outgrown and view.addresses_in_use(subnet.metadata.name) else []
+
+
+def notes(subnet: Subnet, view: View) -> Iterator[str]:
+    """Yields which addresses are reserved, for the status and for ``explain``."""
+    for block in former_blocks(subnet, view):
+        ends = " and ".join(reserved_addresses(subnet, [block]))
+        yield f"has grown from {block}, whose ends older pods cannot reach: nobody gets {ends} until the Subnet has been empty"
 
 
 def _ipv4_blocks(texts: Iterable[str]) -> list[net.Network]:

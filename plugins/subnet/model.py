@@ -110,8 +110,3 @@ def deletion_blockers(subnet: str, view: View) -> Iterator[str]:
         named = ", ".join(f"{lease.text} ({lease.owner})" for lease in view.holders(subnet, MAX_NAMED))
         more = f" and {used - MAX_NAMED} more" if used > MAX_NAMED else ""
         yield f"the Subnet is being deleted, and goes when its addresses are given back: {named}{more}; delete what has them"
-
-
-def gateways_with_prefix(cidr: str, gateway: str) -> tuple[str, ...]:
-    """``gateway/prefix`` of each family."""
-    return tuple(f"{router}/{block.rpartition('/')[2]}" for block, router in zip(cidr.split(","), gateway.split(","), strict=False))

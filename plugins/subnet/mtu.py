@@ -50,7 +50,7 @@ def router_port_options(subnet: Subnet, view: View) -> Mapping[str, str]:
 def address_set_members(subnet: Subnet, view: View) -> Iterator[SetElement]:
     """Puts the blocks of *subnet* into the address sets of Subnets with the same, larger MTU."""
     if subnet.spec.mtu and 0 < usual_mtu(view) < subnet.spec.mtu:
-        for block in subnet.spec.cidr_block.split(","):
+        for block in map(str, subnet.blocks):
             yield SetElement(RowKey("Address_Set", _blocks(subnet.spec.mtu, "6" if ":" in block else "4")), "addresses", block)
 
 

@@ -16,7 +16,7 @@ ROUTED_BY_NODES = "ovnloom.io/routed-by-nodes"  # on Subnets: "false" if the las
 def errors(subnet: Subnet, view: View, cluster: ClusterConfig) -> Iterator[str]:
     """A message for each block that the nodes would have to route from now on, and that holds the address of one of them."""
     name = subnet.metadata.name
-    for block in _unrouted_blocks(subnet, subnet.blocks) if subnet.reached_by_nodes(cluster.router) else ():
+    for block in _unrouted_blocks(subnet, subnet.current_blocks) if subnet.reached_by_nodes(cluster.router) else ():
         if (holder := _first_node_in(block, view)) and not _was_in_use(block, subnet, view):
             node, address = holder
             alternative = ", or leave out spec.logicalGateway" if subnet.spec.vlan else ", or name a Vlan in spec.vlan"

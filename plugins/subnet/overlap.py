@@ -20,8 +20,8 @@ def _enclosing_blocks(vpc: str, block: net.Network) -> list[str]:
 
 # indexes that find the Subnets which may overlap with a given one, without a look at all others
 BLOCK_INDEXES = {
-    "block": lambda subnet: [_enclosing_blocks(vpc_of(subnet), block)[-1] for block in subnet.blocks],
-    "in block": lambda subnet: [name for block in subnet.blocks for name in _enclosing_blocks(vpc_of(subnet), block)],
+    "block": lambda subnet: [_enclosing_blocks(vpc_of(subnet), block)[-1] for block in subnet.current_blocks],
+    "in block": lambda subnet: [name for block in subnet.current_blocks for name in _enclosing_blocks(vpc_of(subnet), block)],
 }
 
 
@@ -30,7 +30,7 @@ def overlapping_subnets(subnet: Subnet, default_vpc: str, view: View) -> list[Su
     *default_vpc*.
     """
     vpc, near = vpc_of(subnet) or default_vpc, dict[str, Subnet]()
-    for block in subnet.blocks:
+    for block in subnet.current_blocks:
         for spelled in (vpc, "") if vpc == default_vpc else (vpc,):
             *larger, smallest = _enclosing_blocks(spelled, block)
             inside = view.select(SUBNETS, "in block", smallest)

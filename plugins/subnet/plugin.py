@@ -19,6 +19,7 @@ from ovnloom.plugins.subnet import (
     mtu,
     networks,
     node_network,
+    renumbering,
     reservations,
     restored,
     rows,
@@ -97,6 +98,7 @@ from ovnloom.sdk.names import (
     MAC_ADDRESS,
     MACHINE_PODS,
     MAY_ROUTE,
+    RETIRING_BLOCKS,
     ROUTES,
     TENANTS,
     VXLAN_PORTS,
@@ -104,7 +106,6 @@ from ovnloom.sdk.names import (
     machine_of,
 )
 
-MAX_NAMED = 3  # pods in a message
 NOT_IN_OVN = "SetNonOvnSubnetSuccess"  # Kube-OVN's reason in conditions of a Subnet whose pods get their interfaces from another CNI plugin
 INVALID_NETWORK = "ValidatePodNetworkFailed"  # reason of Events about networks that a pod cannot be in
 BETWEEN_SUBNETS_PRIORITY = reserve_priority("Logical_Router_Policy", 31000, "traffic between Subnets")
@@ -136,7 +137,8 @@ class SubnetPlugin(Plugin):
 
     def _revised(self, old: Subnet | None, new: Subnet) -> Subnet:
         had_defaults = old and old.spec.provider and old.spec.protocol
-        return defaults.with_dropped(new.normalized(), self.cluster.router) if had_defaults else new.normalized()
+        normal = defaults.in_own_blocks(new).normalized()
+        return defaults.with_dropped(normal, self.cluster.router) if had_defaults else normal
 
     @hookimpl
     def validate(self, obj: Object, view: View) -> Iterable[str]:
@@ -146,9 +148,11 @@ class SubnetPlugin(Plugin):
             yield from (Warn(f"{message}; until then it is left out") for message in networks.addresses_of_node(obj)[1])
         if not isinstance(obj, Subnet):
             return
+        obj = defaults.in_own_blocks(obj)  # the webhook gets it as its author wrote it
         wrong = [*problems(obj, service_host=self.api_server, default_vpc=self.cluster.router), *self.unsupported.refused(obj)]
         yield from wrong
-        yield from () if wrong else self._addresses_left_out(obj, view)
+        yield from () if wrong else renumbering.errors(obj, view)
+        yield from () if wrong else renumbering.overlaps(obj, obj.spec.vpc or self.cluster.router, view)
         yield from () if wrong else node_network.errors(obj, view, self.cluster)
         yield from map(Warn, unknown_provider(obj.spec))
         yield from map(Warn, mtu.lost_datagrams(obj, view))
@@ -157,21 +161,6 @@ class SubnetPlugin(Plugin):
                 yield (
                     f"spec.cidrBlock: {obj.spec.cidr_block} overlaps {other.spec.cidr_block} of Subnet {other.metadata.name}; "
                     "choose a block that no other Subnet of this Vpc uses"
-                )
-
-    @staticmethod
-    def _addresses_left_out(subnet: Subnet, view: View) -> Iterator[str]:
-        """Complains about a block without the addresses that pods or nodes have: they would lose them."""
-        name, cidr = subnet.metadata.name, subnet.spec.cidr_block
-        for holder_kind, left_out, alternative in (
-            ("pod", view.pods_outside(name, cidr), ", or delete these pods first"),
-            ("node", view.nodes_outside(name, cidr), ""),
-        ):
-            if left_out:
-                some = ", ".join(f"{address} ({holder_kind} {holder})" for holder, address in sorted(left_out.items())[:MAX_NAMED])
-                yield (
-                    f"spec.cidrBlock: {cidr} leaves out {len(left_out)} addresses that {holder_kind}s have: {some}; "
-                    f"choose a block that holds them{alternative}"
                 )
 
     @hookimpl
@@ -235,10 +224,11 @@ class SubnetPlugin(Plugin):
         valid, ready = ("ValidateLogicalSwitchSuccess", "ResetLogicalSwitchAclSuccess") if in_ovn(obj.spec.provider) else (NOT_IN_OVN,) * 2
         if errors:
             valid = ready = "ValidateLogicalSwitchFailed"
+        notes = [*self.unsupported.ignored(obj), *(f"the Subnet {note}" for note in _about_former_blocks(obj, view))]
         wanted: dict[str, object] = {
             "conditions": [
                 condition("Validated", not errors, valid, "; ".join(errors)),
-                condition("Ready", not errors, ready, "; ".join(errors or self.unsupported.ignored(obj))),
+                condition("Ready", not errors, ready, "; ".join(errors or notes)),
             ]
         }
         snoops = obj.spec.enable_multicast_snoop
@@ -264,6 +254,8 @@ class SubnetPlugin(Plugin):
                 yield f"has the former network: its node lacks the label {self.cluster.migrated_node_label} (cluster.migratedNodeLabel)"
             if CONFIGURED_BY in obj.metadata.annotations:
                 yield _about_config(obj, view)
+        elif isinstance(obj, Subnet):
+            yield from _about_former_blocks(obj, view)
         elif isinstance(obj, VirtualMachine | Instance):
             yield from machines.explain(obj.metadata.namespace, obj.metadata.name, view)
 
@@ -279,6 +271,7 @@ class SubnetPlugin(Plugin):
                     yield f"spec.vpc: there is no Vpc {shown(obj.spec.vpc)} yet; the Subnet waits for it"
                 if message := networks.unknown_network(obj, view):
                     yield message
+                yield from renumbering.warnings(defaults.in_own_blocks(obj), view)
             case Pod() if not obj.spec.host_network:
                 yield from attachments(obj, view).problems
                 annotated_addresses(obj, self.unsupported)
@@ -291,7 +284,7 @@ class SubnetPlugin(Plugin):
     def validate_change(self, obj: Object, old: Object | None, view: View) -> Iterable[str]:
         match obj:
             case Subnet():
-                return changes.of_subnet(obj, old if isinstance(old, Subnet) else None, view, self.cluster.router)
+                return changes.of_subnet(defaults.in_own_blocks(obj), old if isinstance(old, Subnet) else None, view, self.cluster.router)
             case Ip():
                 return changes.of_ip(obj, old if isinstance(old, Ip) else None)
             case Pod() if old is None and not obj.spec.host_network and _asks_for_address(obj):
@@ -398,7 +391,8 @@ class SubnetPlugin(Plugin):
         yield from (SpecDefault(target, field, value) for field, value in to_write.items())
         yield Finalizer(target)
         former_blocks = growth.former_blocks(subnet, view)
-        annotations = {APPLIED_CIDR: ",".join(map(str, subnet.blocks)), DEFAULTS: record}
+        retiring = renumbering.retiring_blocks(subnet, view)
+        annotations = {APPLIED_CIDR: ",".join(map(str, subnet.current_blocks)), DEFAULTS: record, RETIRING_BLOCKS: retiring or None}
         annotations[FORMER_BLOCKS] = ",".join(map(str, former_blocks)) or None
         if not subnet.reached_by_nodes(self.cluster.router):
             annotations[ROUTED_BY_NODES] = "false"
@@ -412,9 +406,10 @@ class SubnetPlugin(Plugin):
             view.warn(f"{message}. New pods wait for that", SUBNETS.invalid_reason)
         subnet = model.completed(subnet, self.cluster.router)
         spec = subnet.spec
+        subnet = subnet.as_applied(spec.cidr_block, spec.gateway, spec.vpc, retiring)
         most = VXLAN_PORTS - 1 if self.cluster.tunnel_type == "vxlan" and in_ovn(spec.provider) else 0  # one is the router's
         reserved = {**growth.reserved_addresses(subnet, former_blocks), **model.reserved_addresses(subnet, view)}
-        yield SubnetAddresses(name, spec.cidr_block, spec.gateway, tuple(spec.exclude_ips), model.vpc_of(subnet), most, reserved)
+        yield SubnetAddresses(name, spec.cidr_block, spec.gateway, tuple(spec.exclude_ips), model.vpc_of(subnet), most, reserved, retiring)
         if not in_ovn(spec.provider):
             return
         pods_only = spec.vpc == self.cluster.router and name != self.cluster.node_switch
@@ -432,7 +427,8 @@ class SubnetPlugin(Plugin):
         for number, lease in enumerate(leases):
             if (applied := view.applied_subnet(lease.subnet)) is None:
                 continue
-            subnet, pod_there = model.completed(applied, self.cluster.router), pod_in_network(pod, lease.provider)
+            subnet = model.completed(applied, self.cluster.router).as_seen_from(lease.addresses)
+            pod_there = pod_in_network(pod, lease.provider)
             try:
                 self._check_attachment(pod_there, lease, subnet, view)
             except Invalid as invalid:
@@ -533,6 +529,12 @@ def _asks_for_address(pod: Pod) -> bool:
     """Returns whether the author of *pod* names addresses. A restored pod gets another one if its former address is taken."""
     annotations = pod.metadata.annotations
     return (IP_ADDRESS in annotations or IP_POOL in annotations) and not restored.was_assigned(pod, IP_ADDRESS)
+
+
+def _about_former_blocks(subnet: Subnet, view: View) -> Iterator[str]:
+    if applied := view.applied_subnet(subnet.metadata.name):
+        yield from renumbering.notes(applied, view)
+        yield from growth.notes(applied, view)
 
 
 def _about_config(pod: Pod, view: View) -> str:

@@ -154,7 +154,7 @@ def why_no_family(versions: Sequence[int], names: Sequence[str], view: View) -> 
     """Why none of the Subnets *names* can give a pod addresses of these IP *versions*, in the words of the Event; empty if one can."""
     refusals = []
     for subnet in filter(None, (view.get(SUBNETS, name) for name in names)):
-        served = [block.version for block in subnet.blocks]
+        served = [block.version for block in subnet.current_blocks]
         missing = next((version for version in versions if served and version not in served), 0)
         if not missing:
             return ""
@@ -171,7 +171,8 @@ def _why_outside(address: str, subnet: Subnet) -> str:
         return f"subnet {subnet.metadata.name} has no IPv{version} addresses"
     if any(first <= number <= last for first, last in ranges):
         return ""
-    return f"{address} is not an address of subnet {subnet.metadata.name} ({','.join(map(str, subnet.blocks))}); choose one inside it"
+    cidr = ",".join(map(str, subnet.current_blocks))
+    return f"{address} is not an address of subnet {subnet.metadata.name} ({cidr}); choose one inside it"
 
 
 def _why_reserved(asked: Sequence[str], subnet: Subnet, view: View) -> str:

@@ -45,7 +45,7 @@ def errors(ip: Ip, view: View) -> Iterator[str]:
     for text in addresses(ip):
         if not net.is_address(text):
             yield f"{FIELDS}: {shown(text)} is not an address; write it like 10.0.0.5 or fd00::5"
-        elif subnet and not net.contains(subnet.spec.cidr_block, text):
+        elif subnet and not subnet.has_address(text):
             yield f"{FIELDS}: {text} is not in {subnet.spec.cidr_block} of Subnet {spec.subnet}; choose one inside it"
     if spec.pod_type not in POD_TYPES:
         yield f"spec.podType: {shown(spec.pod_type)} is unknown; write StatefulSet or VirtualMachine, or leave it out"

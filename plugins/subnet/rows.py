@@ -7,7 +7,7 @@ from hashlib import sha256
 
 from msgspec.structs import replace
 
-from ovnloom.plugins.subnet.model import KEPT_FOR, gateways_with_prefix
+from ovnloom.plugins.subnet.model import KEPT_FOR
 from ovnloom.plugins.subnet.reservations import pod_of
 from ovnloom.sdk import (
     PODS,
@@ -43,6 +43,7 @@ from ovnloom.sdk.names import (
     MACHINE_PODS,
     OWNER_UID,
     POD_NIC_TYPE,
+    RETIRING_BLOCKS,
     ROUTED,
     annotation_for,
     distributed_blocks,
@@ -70,7 +71,9 @@ def switch(
     router_port, switch_port = ports
     switch_key, router_key = RowKey("Logical_Switch", name), RowKey("Logical_Router", router)
     snooping = {"other_config": _snooping(subnet)} if subnet.spec.enable_multicast_snoop else {}
-    yield Row("Logical_Switch", {"name": name, **snooping})
+    retiring = subnet.metadata.annotations.get(RETIRING_BLOCKS)
+    record = {"external_ids": {RETIRING_BLOCKS: retiring}} if retiring else {}
+    yield Row("Logical_Switch", {"name": name, **snooping, **record})
     if not subnet.routed_by_vpc:
         return
     options = {**port_options, **({"route_table": subnet.spec.route_table} if subnet.spec.route_table else {})}
@@ -78,7 +81,7 @@ def switch(
         "Logical_Router_Port",
         {
             "name": router_port,
-            "networks": frozenset(gateways_with_prefix(subnet.spec.cidr_block, subnet.spec.gateway)),
+            "networks": frozenset(f"{gateway}/{block.prefix}" for block, gateway in subnet.gateways.items()),
             "external_ids": {"lr": router},
             **({"options": options} if options else {}),
         },
@@ -95,7 +98,7 @@ def switch(
         },
         ParentColumn(switch_key, "ports"),
     )
-    for cidr in subnet.spec.cidr_block.split(","):
+    for cidr in map(str, subnet.blocks):
         family = "6" if ":" in cidr else "4"
         yield Row(
             "Logical_Router_Policy",

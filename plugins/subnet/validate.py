@@ -42,7 +42,7 @@ def _beside_others(subnet: Subnet, service_host: str, default_vpc: str) -> Itera
     except ValueError:
         yield f"spec.cidrBlock: {shown(spec.cidr_block)} is not a CIDR block; write it like 10.16.0.0/16 or 10.16.0.0/16,fd00::/112"
         return
-    yield from (*_blocks(blocks), *_addresses_in_blocks(spec, blocks), *_egress(spec, blocks))
+    yield from (*_blocks(blocks), *_addresses_in_blocks(spec, blocks, subnet.blocks), *_egress(spec, blocks))
     if spec.mtu and spec.mtu < MTU_OF_IPV6 and any(block.version == 6 for block in blocks):
         yield f"spec.mtu: {spec.mtu} is less than IPv6 allows; give {MTU_OF_IPV6} or more"
     api = (
@@ -109,7 +109,7 @@ def _blocks(blocks: tuple[net.Network, ...]) -> Iterator[str]:
             yield f"spec.cidrBlock: {block} overlaps {use}; choose a block of unicast addresses"
 
 
-def _addresses_in_blocks(spec: SubnetSpec, blocks: tuple[net.Network, ...]) -> Iterator[str]:
+def _addresses_in_blocks(spec: SubnetSpec, blocks: tuple[net.Network, ...], with_retiring: tuple[net.Network, ...]) -> Iterator[str]:
     """Complains about addresses outside of the Subnet, and about a gateway that is the network or the broadcast address."""
     for part in spec.gateway.split(",") if spec.gateway else ():
         yield from _outside("gateway", part, spec, blocks)
@@ -119,7 +119,7 @@ def _addresses_in_blocks(spec: SubnetSpec, blocks: tuple[net.Network, ...]) -> I
                 end = "network" if address.value == block.first else "broadcast"
                 yield f"spec.gateway: {part} is the {end} address of {block}; choose one between its first and its last"
     for vip in spec.vips:
-        yield from _outside("vips", vip, spec, blocks)
+        yield from _outside("vips", vip, spec, with_retiring)
     for part in spec.u2o_interconnection_ip.split(",") if spec.u2o_interconnection_ip else ():
         yield from _outside("u2oInterconnectionIP", part, spec, blocks)
 

@@ -38,7 +38,7 @@ def localnet(subnet: Subnet, vlan: Vlan) -> Row:
         "options": {"network_name": vlan.network},
         "external_ids": {
             **{"ls": name, GATEWAY_ID: subnet.spec.gateway, VPC_ID: subnet.spec.vpc},
-            **{f"ipv{block.version}_network": str(block) for block in subnet.blocks},
+            **{f"ipv{block.version}_network": str(block) for block in subnet.current_blocks},
         },
     }
     if vlan.tag:

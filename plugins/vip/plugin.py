@@ -35,7 +35,6 @@ from ovnloom.sdk import (
     ip_object,
     is_forwarding,
     key_of,
-    net,
     shown,
     tenants,
     with_recorded_addresses,
@@ -171,7 +170,7 @@ class VipPlugin(Plugin):
             pods = view.select(PODS, "port vips", address)
             parents = [own.port for pod in pods for own in view.leases(pod) if own.subnet == name and _shares(pod, own, address)]
             yield rows.virtual_port(f"{name}-vip-{address}", name, address, parents)
-            yield from rows.among_pods(subnet, [address] if parents and net.contains(spec.cidr_block, address) else ())
+            yield from rows.among_pods(subnet, [address] if parents and subnet.has_address(address) else ())
         leases = [_lease(vip, view) for vip in view.select(VIPS, "load balancer", name)]
         if addresses := " ".join(address for lease in leases if lease and lease.subnet == name for address in lease.addresses):
             yield MapEntries(RowKey("Logical_Switch_Port", view.subnet_ports(subnet)[1]), "options", {"arp_proxy": addresses})

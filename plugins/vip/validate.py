@@ -23,5 +23,5 @@ def _beside_others(vip: Vip, subnet: Subnet | None) -> Iterator[str]:
     if spec.type == VIRTUAL_MACHINE and not spec.namespace:
         yield f"spec.namespace: is missing; the port of the machine is called {vip.metadata.name}.NAMESPACE"
     for field, version, text in (("v4ip", 4, spec.v4ip), ("v6ip", 6, spec.v6ip)):
-        if subnet and net.is_address(text) and net.address(text).version == version and not net.contains(subnet.spec.cidr_block, text):
+        if subnet and net.is_address(text) and net.address(text).version == version and not subnet.has_address(text):
             yield f"spec.{field}: {text} is not in {subnet.spec.cidr_block} of Subnet {spec.subnet}; choose an address inside it"

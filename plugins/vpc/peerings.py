@@ -102,13 +102,13 @@ def overlaps(vpc: Vpc, view: View) -> Iterator[str]:
 def peer_overlap_errors(subnet: Subnet, view: View, router: str) -> Iterator[str]:
     """A message if a new block of *subnet* overlaps a Subnet in a peer of its Vpc."""
     was_applied = APPLIED_CIDR in subnet.metadata.annotations or view.addresses_in_use(subnet.metadata.name)
-    if (was_applied and subnet.applied_blocks == subnet.blocks) or not subnet.on_router or not in_ovn(subnet.spec.provider):
+    if (was_applied and {*subnet.current_blocks} <= {*subnet.applied_blocks}) or not subnet.on_router or not in_ovn(subnet.spec.provider):
         return
     vpc = view.get(VPCS, subnet.spec.vpc or router)
     for peering in vpc.spec.vpc_peerings if vpc else ():
         if vpc and _reverse_peering(vpc, peering, view):
-            for name, blocks in _routed_subnets(view.overlapping_subnets(peering.remote_vpc, subnet.blocks), view).items():
-                if block := next((block for block in blocks if any(map(block.overlaps, subnet.blocks))), None):
+            for name, blocks in _routed_subnets(view.overlapping_subnets(peering.remote_vpc, subnet.current_blocks), view).items():
+                if block := next((block for block in blocks if any(map(block.overlaps, subnet.current_blocks))), None):
                     yield (
                         f"spec.cidrBlock: {subnet.spec.cidr_block} overlaps {block} of Subnet {name} in Vpc {peering.remote_vpc}, "
                         f"which is a peer of Vpc {vpc.metadata.name}; choose another block"

@@ -281,7 +281,7 @@ def _router_addresses(vpc: Vpc, routed: Iterable[Subnet]) -> list[str]:
     addresses: list[str] = []
     for subnet in routed:
         if subnet.routed_by_vpc:
-            addresses += subnet.spec.gateway.split(",")
+            addresses += subnet.gateways.values()
     for peering in vpc.spec.vpc_peerings:
         addresses += [str(side.address) for side in peerings.local_addresses(peering)]
     return addresses

@@ -70,7 +70,7 @@ def _gateways_by_table(subnets: Iterable[Subnet]) -> dict[tuple[str, int], list[
     """Returns each block with its gateway, by route table and IP version. Those whose gateway is the router come first."""
     gateways: dict[tuple[str, int], list[tuple[Network, str]]] = {}
     for subnet in sorted(subnets, key=lambda subnet: (not subnet.routed_by_vpc, subnet.metadata.name)):
-        for block, gateway in zip(subnet.blocks, subnet.spec.gateway.split(","), strict=False):
+        for block, gateway in subnet.gateways.items():
             if gateway:
                 gateways.setdefault((subnet.spec.route_table, block.version), []).append((block, gateway))
     return gateways

@@ -58,9 +58,7 @@ class VpcNodePlugin(Plugin):
             return f"Subnet {overlapping[0].metadata.name}"
         if any(block.overlaps(service_block) for block in subnet.blocks for service_block in net.networks(self.cluster.service_cidr)):
             return "the addresses of Services"
-        nodes_in_subnet = (
-            node for node in view.list(NODES) if any(net.contains(subnet.spec.cidr_block, address) for address in node.internal_ips)
-        )
+        nodes_in_subnet = (node for node in view.list(NODES) if any(map(subnet.has_address, node.internal_ips)))
         return next((f"the address of node {node.metadata.name}" for node in nodes_in_subnet), "")
 
     def _serves(self, subnet: Subnet) -> bool:

@@ -26,7 +26,7 @@ def port(subnet: Subnet) -> Row:
     columns: dict[str, Value] = {
         "name": node_port_name(name),
         "type": "localport",
-        "addresses": frozenset([" ".join((PORT_MAC, *map(_next_hop, subnet.blocks)))]),
+        "addresses": frozenset([" ".join((PORT_MAC, *map(_next_hop, subnet.current_blocks)))]),
         "external_ids": {"ls": name},
     }
     return Row("Logical_Switch_Port", columns, RowKey("Logical_Switch", name).column("ports"))
@@ -56,7 +56,7 @@ def marked_replies(subnet: Subnet, to_router: str) -> Iterator[Row]:
     yield Row("ACL", {**label, "match": f'inport == "{node_port_name(name)}" && ip'}, switch.column("acls"))
     matches = [f"ct.rpl && ct_label.obs_point_id == {REPLY}"]
     if any(acl.action == "allow-stateless" for acl in subnet.spec.acls):
-        matches += [f"!ct.trk && ip{block.version}.dst == ${node_addresses(block.version)}" for block in subnet.blocks]
+        matches += [f"!ct.trk && ip{block.version}.dst == ${node_addresses(block.version)}" for block in subnet.current_blocks]
     for match in matches:
         columns: dict[str, Any] = {"direction": "to-lport", "priority": MARK_PRIORITY, "action": {"mark": REPLY}}
         yield Row("QoS", {**columns, "match": f'outport == "{to_router}" && {match}'}, switch.column("qos_rules"))
@@ -65,7 +65,7 @@ def marked_replies(subnet: Subnet, to_router: str) -> Iterator[Row]:
 def policies(subnet: Subnet, router_port: str, services: Iterable[str]) -> Iterator[Row]:
     """Reroutes to the pod's own node what it sends to *services*, and its replies to that node."""
     addresses = [net.address(service) for service in services]
-    for block in subnet.blocks:
+    for block in subnet.current_blocks:
         family = f"ip{block.version}"
         targets = ", ".join(str(address) for address in addresses if address.version == block.version)
         to_services = f" || {family}.dst == {{{targets}}}" if targets else ""

@@ -102,3 +102,24 @@ def test_a_full_subnet_has_a_successor_that_gets_a_second_family(cluster: Cluste
         assert cluster.hostname(c, server.addresses["4"]) == server.name
     cluster.wait("jsonpath={.status.v4usingIPrange}=10.93.3.2-10.93.3.3", f"subnet/{large}")  # counted once a second
     assert cluster.get("subnet", large)["status"]["v4usingIPs"] == 2
+
+
+def test_a_subnet_is_renumbered_pod_by_pod(cluster: Cluster, namespace: str, own_subnet: Callable[[], str]) -> None:
+    name, nodes = own_subnet(), cluster.plan.nodes
+    cluster.create(subnet_spec(name, "10.93.4.0/24", namespace=namespace))
+    [old] = cluster.run_pods(namespace, pod_spec(namespace, "old", node=nodes[0], image=AGNHOST))
+    cluster.kubectl("patch", "subnet", name, "--type=merge", "-p", '{"spec": {"cidrBlock": "10.93.5.0/24", "gateway": "10.93.5.1"}}')
+
+    def is_renumbering() -> bool:
+        return "keeps 10.93.4.0/24" in str(cluster.get("subnet", name)["status"])
+
+    cluster.eventually(is_renumbering, "the Subnet has both blocks")
+    [new] = cluster.run_pods(namespace, pod_spec(namespace, "new", node=nodes[-1], image=AGNHOST))
+    assert new.addresses["4"] == "10.93.5.2"
+    cluster.settle()
+    assert cluster.hostname(old, new.addresses["4"]) == "new" and cluster.hostname(new, old.addresses["4"]) == "old"
+    assert cluster.hostname(nodes[-1], old.addresses["4"]) == "old"
+    cluster.delete("pod", "old", namespace=namespace)
+    cluster.eventually(lambda: not is_renumbering(), "the former block is given up")
+    cluster.settle()
+    assert cluster.hostname(nodes[0], new.addresses["4"]) == "new"

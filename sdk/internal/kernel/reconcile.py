@@ -21,6 +21,8 @@ from ovnloom.sdk.internal.kernel.values import Links, address_bytes, address_tex
 PROTOCOL, POD_NETWORK_PROTOCOL = 111, 112  # of routes and rules: those of the node and of CNI ADD; those of the hook pod_network
 _ADDRESS_HEADER = struct.Struct("=BBBBI")  # struct ifaddrmsg: family, prefix length, flags, scope, index
 _ADDRESS, _LOCAL, _NODAD = 1, 2, 0x02
+_NEIGHBOUR_HEADER = struct.Struct("=B3xIH2x")  # struct ndmsg: family, index, state
+_DESTINATION, _MAC, _STALE = 1, 2, 0x04
 _UP, _NOARP = 0x1, 0x80
 
 
@@ -131,6 +133,19 @@ class Kernel:
                 self.netlink.write(rt.NEW_ADDRESS, self._address(address, scope), CREATE)
                 added.append(address)
         return added
+
+    def copy_neighbour(self, link: str, known: str, new: str) -> None:
+        """Enters the MAC of the neighbour *known* for the address *new*, which the kernel uses at once and verifies after some seconds.
+
+        Nothing happens if it knows no MAC of the first, or has an entry for the second.
+        """
+        header = _NEIGHBOUR_HEADER.pack(family_of(new), self.links.index(link), _STALE)
+        for message in self.netlink.dump(rt.GET_NEIGHBOUR, _NEIGHBOUR_HEADER.pack(family_of(known), 0, 0)):
+            _, index, _ = _NEIGHBOUR_HEADER.unpack(message.header)
+            if index == self.links.index(link) and message.get(_DESTINATION) == address_bytes(known) and message.get(_MAC):
+                entry = Message(header, ((_DESTINATION, address_bytes(new)), (_MAC, message.get(_MAC))))
+                with suppress(FileExistsError):
+                    self.netlink.write(rt.NEW_NEIGHBOUR, entry, CREATE | rt.EXCLUSIVE)
 
     def routes(self) -> list[HeldRoute]:
         """Those of all owners and tables, except the kernel's local table."""

@@ -15,6 +15,7 @@ from ovnloom.core.ovn.ops import Delete, Insert, Mutate, Update
 from ovnloom.plugins.node.plugin import NodePlugin
 from ovnloom.plugins.subnet.plugin import SubnetPlugin
 from ovnloom.plugins.vpc.plugin import VpcPlugin
+from ovnloom.sdk.names import JOIN_ADDRESSES
 from ovnloom.sdk.simulation.dry_run import DryRun
 from ovnloom.sdk.testing import FakeCluster, pod
 from tests.plugins.conftest import NODE
@@ -215,3 +216,10 @@ def test_a_port_that_is_gone_is_not_a_leak(world: FakeCluster) -> None:
     uuid = next(u for u, row in world.database.replica.table("Logical_Switch_Port").items() if row["name"] == "a.default")
     world.database.commit([Delete("Logical_Switch_Port", uuid)])
     assert not audit(world).findings
+
+
+def test_a_renumbering_is_no_finding(world: FakeCluster) -> None:
+    world.apply({"apiVersion": "v1", "kind": "Node", "metadata": {"name": "n1", "annotations": {JOIN_ADDRESSES: "100.64.0.2"}}})
+    for name, block in (("join", "100.70.0.0/16"), ("ovn-default", "10.17.0.0/16")):
+        world.apply({"apiVersion": "kubeovn.io/v1", "kind": "Subnet", "metadata": {"name": name}, "spec": {"cidrBlock": block}})
+    assert not audit(world).findings and len(audit(world).of("join").held) == 2

@@ -50,6 +50,14 @@ class LiveCluster:
     async def apply(self, *manifests: Any) -> None:
         """Pods start. Returns when node and switch are as the objects say."""
         await self.ovn.apply(*manifests)
+        self.show_objects()
+        for pod in self.ovn.world.caches[PODS.resource].all():
+            if pod.metadata.name not in self.spaces:
+                await self._start(pod.metadata.name, pod.metadata.uid)
+        await self.settled()
+
+    def show_objects(self) -> None:
+        """Lets the agent see the objects as the controller has them now."""
         world, agent = self.ovn.world, self.bed.agent
         for ip in cast("list[Ip]", world.caches[IPS.resource].all()):
             spec, uid = ip.spec, ip.metadata.annotations[OWNER_UID]
@@ -59,10 +67,6 @@ class LiveCluster:
                 document = plain(held)
                 document["metadata"]["resourceVersion"] = str(next(_versions))
                 cache.upsert(msgspec.json.decode(msgspec.json.encode(document), type=cache.kind.struct))  # type: ignore[arg-type]
-        for pod in world.caches[PODS.resource].all():
-            if pod.metadata.name not in self.spaces:
-                await self._start(pod.metadata.name, pod.metadata.uid)
-        await self.settled()
 
     async def settled(self) -> None:
         """Returns when the agent, ovn-controller and the datapath have followed all changes."""

@@ -7,6 +7,7 @@ from typing import Any
 import pytest
 
 from ovnloom.core.kube.kinds import NODES, PODS, SUBNETS
+from ovnloom.sdk.names import JOIN_ADDRESSES
 from ovnloom.sdk.testing import FakeCluster, node, pod
 
 PREFIX = "ovn.kubernetes.io/"
@@ -65,18 +66,65 @@ def test_pods_keep_the_gateway_of_a_subnet_with_a_refused_edit(world: FakeCluste
         assert world.get(PODS, name, "default").metadata.annotations[PREFIX + "gateway"] == "10.16.0.1"
 
 
-def test_a_block_without_the_addresses_of_nodes_is_refused(world: FakeCluster) -> None:
-    before = annotations(world, "n1")
-    moved = subnet("join", cidrBlock="100.65.0.0/16", gateway="100.65.0.1")
-    words = "100.65.0.0/16 leaves out 1 addresses that nodes have: 100.64.0.2 (node n1); choose a block that holds them"
-    assert [message for message in world.refused(moved) if message.endswith(words)]
+def report(world: FakeCluster, *addresses: str) -> None:
+    """Does what the agent of n1 does when its port has these addresses."""
+    world.apply({"apiVersion": "v1", "kind": "Node", "metadata": {"name": "n1", "annotations": {JOIN_ADDRESSES: ",".join(addresses)}}})
+
+
+def port_addresses(world: FakeCluster, name: str = "n1") -> list[str]:
+    [addresses] = world.rows("Logical_Switch_Port")[f"node-{name}"]["addresses"]
+    return str(addresses).split()[1:]
+
+
+@pytest.mark.parametrize("interruption", ["none", "edit while stopped", "restart"])
+def test_a_node_has_both_addresses_until_its_agent_has_the_new_one(world: FakeCluster, interruption: str) -> None:
+    report(world, "100.64.0.2")
+    mac, moved = world.get(NODES, "n1").metadata.annotations[PREFIX + "mac_address"], subnet("join", cidrBlock="100.70.0.0/16")
+    assert not world.refused(moved)
     world.put(moved)
-    stopped = world.restarted()  # as if it was edited while no controller ran
-    world.settle()
-    for cluster in (world, stopped):
-        assert cluster.failures[-1].message == f"spec.cidrBlock: {words}"
-        cluster.apply(node("n2", "192.168.0.3"))
-        assert annotations(cluster, "n1") == before and annotations(cluster, "n2") == before | {"ip_address": "100.64.0.3"}
+    if interruption != "edit while stopped":
+        world.settle()
+    if interruption != "none":
+        world = world.restarted()
+    assert interruption != "restart" or not (world.units or world.writes)
+    assert annotations(world, "n1") == {"cidr": "100.70.0.0/16", "gateway": "100.70.0.1", "ip_address": "100.70.0.2"}
+    assert port_addresses(world) == ["100.70.0.2", "100.64.0.2"]
+    assert world.rows("Logical_Router_Port")["ovn-cluster-join"]["networks"] == {"100.70.0.1/16", "100.64.0.1/16"}
+    assert b"100.64.0.2 (nodes/n1)" in bytes(world.get(SUBNETS, "join").status)
+    report(world, "100.70.0.2")
+    assert world.rows("Logical_Switch_Port")["node-n1"]["addresses"] == {f"{mac} 100.70.0.2"}
+    assert "100.64." not in str([world.rows(table) for table in world.database.replica.tables])
+    assert not world.failures
+
+
+def test_a_node_without_an_agent_does_not_keep_the_former_block(world: FakeCluster) -> None:
+    world.apply(subnet("join", cidrBlock="100.70.0.0/16"))
+    assert port_addresses(world) == ["100.70.0.2"]
+    assert world.rows("Logical_Router_Port")["ovn-cluster-join"]["networks"] == {"100.70.0.1/16"}
+
+
+def test_the_edit_is_taken_back_while_the_agent_is_down(world: FakeCluster) -> None:
+    report(world, "100.64.0.2")
+    world.apply(subnet("join", cidrBlock="100.70.0.0/16"))
+    world.apply(subnet("join", cidrBlock="100.64.0.0/16"))
+    assert port_addresses(world) == ["100.64.0.3", "100.64.0.2"]
+    report(world, "100.64.0.3")
+    assert port_addresses(world) == ["100.64.0.3"] and not world.failures
+
+
+def test_only_the_family_that_changes_is_renumbered(world: FakeCluster) -> None:
+    world.apply(subnet("join", cidrBlock="100.64.0.0/16,fd00:64::/112"))
+    report(world, "100.64.0.2", "fd00:64::2")
+    world.apply(subnet("join", cidrBlock="100.64.0.0/16,fd00:70::/112"))
+    assert port_addresses(world) == ["100.64.0.2", "fd00:70::2", "fd00:64::2"]
+    assert "(node n1); keep a block" in world.refused(subnet("join", cidrBlock="100.64.0.0/16"))[0]
+
+
+def test_a_node_that_reports_the_address_of_another_does_not_get_it(world: FakeCluster) -> None:
+    world.apply(node("n2", "192.168.0.3"))
+    report(world, "100.64.0.3", "nonsense")
+    for cluster in (world, world.restarted()):
+        assert (port_addresses(cluster), port_addresses(cluster, "n2")) == (["100.64.0.2"], ["100.64.0.3"])
 
 
 def test_a_larger_block_is_accepted(world: FakeCluster) -> None:

@@ -10,7 +10,6 @@ from hypothesis import strategies as st
 
 from ovnloom.core.base.net import BITS, overlap, text
 from ovnloom.core.kube.kinds import PODS, SUBNETS, Subnet
-from ovnloom.core.kube.names import IP_ADDRESS
 from ovnloom.core.reading.readers import changed_reads
 from ovnloom.plugins.subnet.overlap import overlapping_subnets
 from ovnloom.plugins.subnet.plugin import SubnetPlugin
@@ -54,27 +53,6 @@ def test_of_two_new_ones_the_older_counts_whichever_is_read_first(world: FakeClu
     world.apply(young | {"spec": young["spec"] | {"vpc": "ovn-cluster"}}, old)
     assert "ovn-cluster-old" in world.rows("Logical_Router_Port") and "ovn-cluster-young" not in world.rows("Logical_Router_Port")
     assert "overlaps 10.2.0.0/23 of Subnet old" in world.failures[-1].message
-
-
-def test_a_block_that_leaves_out_running_pods_is_refused(world: FakeCluster) -> None:
-    """Or their addresses would be given to others."""
-    world.apply(
-        subnet("net", "10.1.0.0/24", "10.1.0.1"),
-        *(pod(name, "net", annotations={IP_ADDRESS: f"10.1.0.{n}"}) for n, name in ((100, "a"), (9, "b"))),
-    )
-    before = world.rows("Logical_Switch_Port")["a.net"]
-    shrunk = subnet("net", "10.1.0.0/26", "10.1.0.1")
-    world.apply(shrunk, subnet("late", "10.1.0.100/30", "10.1.0.101"), pod("thief", "late"))
-    said = {failure.key.name: failure.message for failure in world.failures}
-    assert "10.1.0.0/26 leaves out 1 addresses that pods have: 10.1.0.100 (pod net/a)" in said["net"]
-    assert world.rows("Logical_Switch_Port")["a.net"] == before and networks(world, "net") == {"10.1.0.1/24"}
-    assert "thief.late" not in world.rows("Logical_Switch_Port")
-    again = world.restarted()
-    assert not again.writes and not again.units and any("leaves out 1" in failure.message for failure in again.failures)
-    again.delete(PODS, "a", "net")
-    assert networks(again, "net") == {"10.1.0.1/26"}
-    again.apply(pod("new", "net"))
-    assert "new.net" in again.rows("Logical_Switch_Port")
 
 
 @pytest.mark.parametrize("spec", [{"cidrBlock": "10.1.0.0/33"}, {"gateway": "192.0.2.1"}, {"gatewayType": "nearest"}])

@@ -7,9 +7,10 @@ from typing import Any
 
 import pytest
 
-from ovnloom.sdk import SUBNETS
+from ovnloom.sdk import PODS, SUBNETS
 from ovnloom.sdk.laws.state import Fact, differences, node_facts, objects_in, row_facts
-from ovnloom.sdk.testing import FakeCluster
+from ovnloom.sdk.names import IP_ADDRESS
+from ovnloom.sdk.testing import FakeCluster, pod
 from tests.conventions.test_plugins import PLUGINS, installed
 from tests.copies import default_cluster
 from tests.thorough import sample
@@ -73,3 +74,13 @@ def test_a_list_that_replaces_a_default_is_the_authors() -> None:
     cluster.apply(subnet(cidrBlock="10.20.0.0/24"))
     cluster.apply(subnet(excludeIps=["10.20.0.5"]))
     assert cluster.get(SUBNETS, "web").spec.exclude_ips == ["10.20.0.5"]
+
+
+@pytest.mark.parametrize("after_a_default", [False, True])
+def test_an_empty_list_is_the_authors(after_a_default: bool) -> None:
+    cluster = default_cluster()
+    if after_a_default:
+        cluster.apply(subnet(cidrBlock="10.20.0.0/24"))
+    cluster.apply(subnet(cidrBlock="10.20.0.0/24", excludeIps=[], namespaces=["shop"]), pod("web", "shop"))
+    assert cluster.get(SUBNETS, "web").spec.exclude_ips == [] and not cluster.restarted().writes
+    assert cluster.get(PODS, "web", "shop").metadata.annotations[IP_ADDRESS] == "10.20.0.2"
