@@ -3,14 +3,16 @@
 from __future__ import annotations
 
 from collections.abc import Collection, Iterable, Iterator
+from contextlib import suppress
 
 from msgspec.structs import replace
 
-from ovnloom.sdk import IPS, PODS, AddressLease, Annotations, Pod, View, key_of, net, shown
+from ovnloom.sdk import IPS, PODS, SUBNETS, AddressLease, Annotations, Pod, View, key_of, net, shown
 from ovnloom.sdk.attachments import recorded_providers
 from ovnloom.sdk.names import ALLOCATED, IP_ADDRESS, LOGICAL_ROUTER, LOGICAL_SWITCH, MAC_ADDRESS, OWNER_UID, annotation_for
 
 CREATED_WITH = "ovnloom.io/created-with"  # on Pods: their Namespace, then those of the following annotations that their author wrote
+LAST_APPLIED = "kubectl.kubernetes.io/last-applied-configuration"
 OF_ADDRESS, OF_NETWORK = (IP_ADDRESS, MAC_ADDRESS), (LOGICAL_SWITCH, LOGICAL_ROUTER)
 
 
@@ -28,9 +30,13 @@ def record(pod: Pod, leases: Iterable[AddressLease]) -> Iterator[Annotations]:
 
 
 def was_assigned(pod: Pod, key: str) -> bool:
-    """Returns whether the annotation *key* of *pod* is the controller's."""
-    created_with = pod.metadata.annotations.get(CREATED_WITH, "").split()
-    return bool(created_with) and key in pod.metadata.annotations and key not in created_with[1:]
+    """Returns whether the annotation *key* of *pod* is the controller's. Of a Pod from an earlier release, kubectl's note tells."""
+    annotations = pod.metadata.annotations
+    if key not in annotations:
+        return False
+    if CREATED_WITH in annotations:
+        return key not in annotations[CREATED_WITH].split()[1:]
+    return bool(recorded_providers(annotations)) and f'"{key}"' not in annotations.get(LAST_APPLIED, "")
 
 
 def is_unpublished(lease: AddressLease, view: View) -> bool:
@@ -46,12 +52,17 @@ def without_unavailable(pod: Pod, provider: str, port: str, view: View) -> Pod:
     if has_started or annotations.get(annotation_for(provider, ALLOCATED)) != "true":
         return pod
     address_key = annotation_for(provider, IP_ADDRESS)
-    if annotations.get(CREATED_WITH, "").partition(" ")[0] != pod.metadata.namespace:
+    is_recorded = CREATED_WITH in annotations
+    if is_recorded and annotations[CREATED_WITH].partition(" ")[0] != pod.metadata.namespace:
         return _without_assigned(pod, _keys(provider, (*OF_ADDRESS, *OF_NETWORK)))
     subnet = annotations.get(annotation_for(provider, LOGICAL_SWITCH), "")
     if not was_assigned(pod, address_key) or _is_available(annotations[address_key], subnet, port, view):
         return pod
+    if not is_recorded and _is_excluded(annotations[address_key], subnet, view):  # the controller never chooses such an address
+        return pod
     message = f"annotation {address_key}: {shown(annotations[address_key])} is no longer available, so the pod gets another address"
+    if not is_recorded:
+        message += ". If its author had asked for that one, free it and create the pod again"
     view.warn(message, "AddressChanged")
     return _without_assigned(pod, _keys(provider, OF_ADDRESS))
 
@@ -63,6 +74,16 @@ def _keys(provider: str, keys: Iterable[str]) -> set[str]:
 def _without_assigned(pod: Pod, keys: Collection[str]) -> Pod:
     kept = {key: value for key, value in pod.metadata.annotations.items() if key not in keys or not was_assigned(pod, key)}
     return replace(pod, metadata=replace(pod.metadata, annotations=kept))
+
+
+def _is_excluded(addresses: str, subnet_name: str, view: View) -> bool:
+    subnet = view.get(SUBNETS, subnet_name)
+    held = [net.address(text) for text in addresses.split(",") if net.is_address(text)]
+    for entry in subnet.spec.exclude_ips if subnet else ():
+        with suppress(ValueError):
+            if any(map(net.span(entry).contains, held)):
+                return True
+    return False
 
 
 def _is_available(addresses: str, subnet_name: str, port: str, view: View) -> bool:

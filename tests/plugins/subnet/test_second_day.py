@@ -2,10 +2,12 @@
 
 from __future__ import annotations
 
+import json
 from typing import Any
 
 import pytest
 
+from ovnloom.plugins.subnet.restored import CREATED_WITH, LAST_APPLIED
 from ovnloom.sdk import PODS, SUBNETS
 from ovnloom.sdk.laws.manifests import exported
 from ovnloom.sdk.names import IP_ADDRESS, LOGICAL_SWITCH
@@ -49,7 +51,10 @@ def test_a_grown_subnet_gives_nobody_the_ends_of_its_former_block(cluster: FakeC
 def test_the_ends_are_free_again_once_the_subnet_was_empty(cluster: FakeCluster) -> None:
     cluster.apply(pod("old", "shop"))
     cluster.apply(subnet(cidrBlock="10.20.1.0/28"))
+    assert b"nobody gets 10.20.1.0 and 10.20.1.7" in bytes(cluster.get(SUBNETS, "web").status)
+    assert "nobody gets 10.20.1.0 and 10.20.1.7" in str(cluster.ask("explain", SUBNETS, "web"))
     cluster.delete(PODS, "old", "shop")
+    assert b"nobody gets" not in bytes(cluster.get(SUBNETS, "web").status)
     cluster.apply(pod("asks", "shop", annotations={IP_ADDRESS: "10.20.1.7"}))
     assert address(cluster, "asks") == "10.20.1.7"
 
@@ -73,6 +78,22 @@ def test_a_restored_pod_is_told_that_it_gets_another_address(cluster: FakeCluste
     cluster.apply(backup)
     assert cluster.get(PODS, "web", "shop").metadata.annotations[IP_ADDRESS] == "10.20.1.3"
     assert [failure.reason for failure in cluster.failures] == ["AddressChanged"]
+
+
+@pytest.mark.parametrize("author", ["unknown", "applied with kubectl", "names an excluded address"])
+def test_a_pod_of_an_earlier_release_gets_another_address_unless_it_has_visibly_asked(cluster: FakeCluster, author: str) -> None:
+    taken = "10.20.1.3" if author == "names an excluded address" else "10.20.1.2"
+    cluster.apply(subnet(excludeIps=["10.20.1.3"]), pod("web", "shop", annotations={IP_ADDRESS: taken}))
+    applied = json.dumps(pod("web", "shop", annotations={IP_ADDRESS: taken} if author == "applied with kubectl" else {}))
+    backup = merged(backup_of(cluster, "web"), {"metadata": {"annotations": {CREATED_WITH: None, LAST_APPLIED: applied}}})
+    cluster.delete(PODS, "web", "shop")
+    cluster.apply(pod("other", "shop", annotations={IP_ADDRESS: taken}))
+    cluster.apply(backup)
+    assert address(cluster, "web") == ("10.20.1.4" if author == "unknown" else None) and cluster.failures
+    for name in ("web", "other"):
+        cluster.delete(PODS, name, "shop")
+    cluster.apply(backup)
+    assert address(cluster, "web") == taken
 
 
 def test_a_pod_that_is_restored_into_another_namespace_joins_the_subnet_of_that(cluster: FakeCluster) -> None:
