@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import json
 from collections.abc import Iterator
-from dataclasses import asdict
+from dataclasses import asdict, replace
 
 from ovnloom.cli.explain.collect import Sources
 from ovnloom.cli.explain.command import table
@@ -42,6 +42,7 @@ async def status(live: Live) -> Installation:
         errors = with_unready_objects(errors, dry_run.caches.values())
         versions = {"ovnloom": version(), "Kubernetes": json.loads(await client.request("GET", "/version"))["gitVersion"]}
         cluster = await sources.cluster(generation, ())
+        cluster = replace(cluster, servers=await sources.servers())
     tenants = answer(settings.cluster, dry_run.engine.rendering.view())
     return installation(cluster, versions, sorted(dry_run.plugins.enabled), errors, tenants)
 
@@ -79,6 +80,6 @@ def _lines(installation: Installation) -> Iterator[str]:
 
 
 def _images(component: Component) -> str:
-    if len(component.images) == 1:
-        return next(iter(component.images))
+    if len(component.images) <= 1:
+        return next(iter(component.images), "")
     return "an update is under way: " + ", ".join(f"{count} have {image}" for image, count in sorted(component.images.items()))

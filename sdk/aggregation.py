@@ -9,6 +9,7 @@ from __future__ import annotations
 import asyncio
 import base64
 import json
+import os
 from collections import Counter
 from collections.abc import AsyncGenerator, Awaitable, Callable, Iterable, Sequence
 from contextlib import aclosing, suppress
@@ -23,38 +24,21 @@ from aiohttp.typedefs import Handler
 
 from ovnloom.core.base.errors import ConfigError
 from ovnloom.core.base.wait import Signal
-from ovnloom.core.kube.client import MERGE_PATCH, ApiError, Client
-from ovnloom.core.kube.resource import Fields, Kind, Object
+from ovnloom.core.kube.client import ApiError, Client
 from ovnloom.core.process import listen
+from ovnloom.sdk.internal.api_services import Registration, withdraw_while_unavailable
 from ovnloom.sdk.internal.caches import Caches
 from ovnloom.sdk.internal.config_maps import CONFIG_MAPS
 from ovnloom.sdk.internal.front_proxy import FrontProxyTls
 from ovnloom.sdk.internal.rights import Reviews, Rights, User
 
-__all__ = ["HEARTBEAT", "AggregatedApi", "Refused", "Reviews", "Rights", "Signal", "User", "json_response"]
+__all__ = ["HEARTBEAT", "AggregatedApi", "Refused", "Reviews", "Rights", "Signal", "User", "json_response", "withdraw_while_unavailable"]
 
 log = structlog.get_logger()
 
 HEARTBEAT = 10.0  # seconds after which a silent watch sends an empty line, which finds callers that have gone
 MAX_WATCHES, MAX_WATCHES_OF_USER = 200, 30
 _SETTINGS = "kube-system", "extension-apiserver-authentication"
-
-
-class _Reference(Fields):
-    name: str = ""
-    namespace: str = ""
-
-
-class _ApiServiceSpec(Fields):
-    service: _Reference = _Reference()
-    ca_bundle: str = ""
-
-
-class _ApiService(Object):
-    spec: _ApiServiceSpec = _ApiServiceSpec()
-
-
-_API_SERVICES = Kind("apiregistration.k8s.io", "v1", "apiservices", "APIService", _ApiService, namespaced=False)
 _CONFIG_MAPS = replace(CONFIG_MAPS, namespace=_SETTINGS[0], field_selector=f"metadata.name={_SETTINGS[1]}")
 
 
@@ -72,11 +56,17 @@ def json_response(content: object, code: int = 200) -> web.Response:
 
 
 class AggregatedApi:
-    """The version ``v1`` of *group*. Run a single replica: it makes its own certificate, and keeps it in the APIService."""
+    """The version ``v1`` of *group*. Run a single replica: it makes its own certificate, and keeps it in the APIService.
+
+    If the variable ``OVNLOOM_API_SERVICE`` has the APIService as JSON, the server creates it whenever it is missing. It is then owned by
+    the ClusterRole in ``OVNLOOM_API_OWNER``. The chart's template sets both with ``withdrawn: true``.
+    """
 
     def __init__(self, client: Client, group: str) -> None:
-        self._client, self._group, self._name = client, group, f"v1.{group}"
-        self._caches = Caches([_CONFIG_MAPS, replace(_API_SERVICES, field_selector=f"metadata.name={self._name}")])
+        self._client, self._group = client, group
+        self._caches = Caches([_CONFIG_MAPS])
+        manifest = json.loads(os.environ.get("OVNLOOM_API_SERVICE", "{}"))
+        self._registration = Registration(client, group, manifest, os.environ.get("OVNLOOM_API_OWNER", ""))
         self._watches = Counter[str]()
 
     async def serve(self, routes: Iterable[web.RouteDef], port: int, addresses: Sequence[str], tasks: asyncio.TaskGroup) -> None:
@@ -84,13 +74,15 @@ class AggregatedApi:
         await self._caches.watch(self._client, tasks)
         if not self._setting("client-ca-file"):
             raise ConfigError([f"{self._group}: the API server has no aggregation layer; start it with --requestheader-client-ca-file"])
-        service = (await self._caches.changes.wait_for(self._registration)).service
+        await self._registration.watch(tasks)
+        service = await self._registration.service()
         identity = await asyncio.to_thread(listen.self_signed, f"{service.name}.{service.namespace}.svc")
         tls = FrontProxyTls(identity)
         self._caches.changes.listen(lambda: tls.trust(self._setting("client-ca-file")))
         tls.trust(self._setting("client-ca-file"))
         async with listen.serving(self._application(list(routes), tls), port, addresses, lambda: tls.context):
-            await self._publish(base64.b64encode(identity.certificate).decode())
+            log.info("api.serving", group=self._group, port=port)
+            await self._registration.keep(base64.b64encode(identity.certificate).decode())
 
     def user(self, request: web.Request) -> User:
         """Who asks. The headers count only if the API server has sent them. Raises ``Refused``."""
@@ -140,20 +132,6 @@ class AggregatedApi:
 
     def _listed(self, name: str) -> list[str]:
         return json.loads(self._setting(name) or "[]") or []
-
-    def _registration(self) -> _ApiServiceSpec | None:
-        registered = self._caches[_API_SERVICES].get("", self._name)
-        return registered.spec if registered else None
-
-    async def _publish(self, bundle: str) -> None:
-        patch = msgspec.json.encode({"spec": {"caBundle": bundle}})
-        while True:
-            await self._caches.changes.wait_until(lambda: (spec := self._registration()) is not None and spec.ca_bundle != bundle)
-            try:
-                await self._client.request("PATCH", _API_SERVICES.path(name=self._name), body=patch, content_type=MERGE_PATCH)
-            except ApiError as error:
-                log.warning("apiservice.not_patched", name=self._name, reason=str(error))
-            await asyncio.sleep(2)  # in case it failed, or somebody else writes another bundle
 
     def _application(self, routes: Sequence[web.RouteDef], tls: FrontProxyTls) -> web.Application:
         @web.middleware

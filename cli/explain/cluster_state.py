@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from dataclasses import dataclass
 from datetime import datetime
-from typing import Any
+from typing import Any, NamedTuple
 
 import msgspec
 
@@ -125,6 +125,33 @@ class LiveObject(msgspec.Struct):
         return max(times, default=None)
 
 
+class _Template(msgspec.Struct):
+    metadata: Metadata = msgspec.field(default_factory=Metadata)
+
+
+class _DeploymentSpec(msgspec.Struct):
+    replicas: int = 1
+    template: _Template = msgspec.field(default_factory=_Template)
+
+
+class LiveDeployment(msgspec.Struct):
+    metadata: Metadata = msgspec.field(default_factory=Metadata)
+    spec: _DeploymentSpec = msgspec.field(default_factory=_DeploymentSpec)
+    status: LiveStatus = msgspec.field(default_factory=LiveStatus)
+
+    @property
+    def app(self) -> str:
+        return self.spec.template.metadata.labels.get("app", "")
+
+
+class Server(NamedTuple):
+    """One of our Deployments. *api_name* is the APIService that it serves, if any; *api* is ``None`` while that does not exist."""
+
+    deployment: LiveDeployment
+    api_name: str = ""
+    api: LiveObject | None = None
+
+
 class ObjectReference(Told, rename="camel"):
     kind: str = ""
     name: str = ""
@@ -159,6 +186,7 @@ class ClusterState:
     nb_cfg: int | str  # nb_cfg of the northbound database: the generation that was asked for
     southbound: Southbound | str
     asked_at: int = 0  # of the last generation, in milliseconds since the epoch
+    servers: Sequence[Server] = ()  # only `ovnloom status` reads them
 
     def our_pods(self, app: str, node: str = "") -> list[LiveObject]:
         """Our pods with that label, on *node* if it is given."""

@@ -9,7 +9,7 @@ from typing import Any
 
 import msgspec
 
-from ovnloom.cli.explain.cluster_state import ClusterState, Event, LiveObject
+from ovnloom.cli.explain.cluster_state import ClusterState, Event, LiveDeployment, LiveObject, Server
 from ovnloom.core.base.errors import ConfigError
 from ovnloom.core.config import Config
 from ovnloom.core.kube.client import ApiError, Client
@@ -19,11 +19,16 @@ from ovnloom.core.kube.leader import LEASES, Lease
 from ovnloom.core.kube.names import CONTROLLER
 from ovnloom.core.kube.resource import Key, Kind
 from ovnloom.core.ovn.remote import Tls
+from ovnloom.sdk.internal.api_services import API_SERVICES
 from ovnloom.sdk.internal.ovn.southbound import Southbound, generation_asked_at, northbound_generation, southbound
 
 
 class _List(msgspec.Struct):
     items: list[LiveObject] | None = None
+
+
+class _Deployments(msgspec.Struct):
+    items: list[LiveDeployment] | None = None
 
 
 class _Events(msgspec.Struct):
@@ -63,6 +68,18 @@ class Sources:
             southbound=await self._southbound(ports),
             asked_at=0 if isinstance(nb_cfg, str) else await self._asked_at(),
         )
+
+    async def servers(self) -> list[Server]:
+        """Lists our Deployments with their APIServices. Raises ``ConfigError`` if the API server refuses."""
+        body = await self._request(f"/apis/apps/v1/namespaces/{self.config.cluster.namespace}/deployments")
+        servers = []
+        for deployment in msgspec.json.decode(body, type=_Deployments).items or []:
+            if deployment.spec.template.metadata.labels.get("component") != "network":
+                continue
+            api_name = deployment.metadata.annotations.get("ovnloom.io/api-service", "")
+            api = await self._get(API_SERVICES.path(name=api_name), LiveObject) if api_name else None
+            servers.append(Server(deployment, api_name, api))
+        return servers
 
     async def _asked_at(self) -> int:
         try:

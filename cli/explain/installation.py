@@ -71,7 +71,9 @@ def installation(
     problems = [
         *_databases(cluster),
         *_leaders(cluster),
+        *_without_pods(cluster),
         *_pods(cluster),
+        *_apis(cluster),
         *(message for messages in of_nodes.values() for message in messages),
         *(message for key in sorted(errors) for message in _with_name(key, errors[key])),
     ]
@@ -110,7 +112,7 @@ def _ours(cluster: ClusterState) -> Iterator[LiveObject]:
 
 
 def _components(cluster: ClusterState) -> list[Component]:
-    by_app: dict[str, list[LiveObject]] = {}
+    by_app: dict[str, list[LiveObject]] = {server.deployment.app: [] for server in cluster.servers}
     for pod in _ours(cluster):
         by_app.setdefault(pod.metadata.labels.get("app", ""), []).append(pod)
     return [
@@ -153,6 +155,31 @@ def _leaders(cluster: ClusterState) -> Iterator[str]:
             yield f"no {what} leads (no pod app={DATABASES} has the label {label}=true); see the logs of these pods in {cluster.namespace}"
         elif ", " in leaders:
             yield f"the {what} has several leaders, {leaders}: unless this ends in a moment, one of these nodes died; see kubectl get nodes"
+
+
+def _without_pods(cluster: ClusterState) -> Iterator[str]:
+    kubectl = f"kubectl -n {cluster.namespace}"
+    for deployment, _, _ in cluster.servers:
+        if cluster.our_pods(deployment.app):
+            continue
+        name = deployment.metadata.name
+        what = f"Deployment {cluster.namespace}/{name}"
+        if not deployment.spec.replicas:
+            yield f"{what} is scaled to 0; start it with {kubectl} scale deployment {name} --replicas=N, or with helm upgrade"
+            continue
+        failures = [condition.message for condition in deployment.status.conditions if condition.type == "ReplicaFailure"]
+        yield ": ".join([f"{what} has no pods", *failures]) + f"; see {kubectl} describe deployment {name}"
+
+
+def _apis(cluster: ClusterState) -> Iterator[str]:
+    for deployment, name, api in cluster.servers:
+        server = deployment.metadata.name
+        logs = f"see kubectl -n {cluster.namespace} logs deploy/{server}"
+        if name and api is None:
+            yield f"APIService {name} is withdrawn until the API server reaches {server} again; {logs}"
+        elif api and not api.met("Available"):
+            why = api.condition("Available").message or "the API server has not reached it yet"
+            yield f"APIService {name} is unavailable, and no Namespace is deleted until it is back or withdrawn: {why}; {logs}"
 
 
 def _pods(cluster: ClusterState) -> Iterator[str]:

@@ -27,12 +27,21 @@ def api_path(plugin: str, resource: str, query: Mapping[str, Any]) -> str:
 
 
 def api_failure(cluster: Cluster, plugin: str, message: str) -> CommandError:
-    """RBAC has no rule for the group of a plugin that is off."""
-    if "could not find the requested resource" in message or "ask an administrator" in message:
+    """RBAC has no rule for the group of a plugin that is off. The group of one that is down is withdrawn."""
+    has_no_group = "could not find the requested resource" in message
+    if "ask an administrator" in message or (has_no_group and _has_no_server(cluster, plugin)):
         return PluginOffError(f"the plugin {plugin} is off; the chart turns it on with --set-json 'config.morePlugins.{plugin}={{}}'")
-    if "unable to handle the request" in message or "error trying to reach service" in message:
-        return CommandError(f"kube-ovn-{plugin} does not answer; see `kubectl -n {cluster.namespace} logs deploy/kube-ovn-{plugin}`")
+    if has_no_group or "unable to handle the request" in message or "error trying to reach service" in message:
+        logs = f"kubectl -n {cluster.namespace} logs deploy/kube-ovn-{plugin}"
+        return CommandError(f"kube-ovn-{plugin} does not answer; see `kubectl ko status` and `{logs}`")
     return CommandError(message)
+
+
+def _has_no_server(cluster: Cluster, plugin: str) -> bool:
+    try:
+        return not cluster.objects("deployments", "-n", cluster.namespace, "-l", f"app=kube-ovn-{plugin}")
+    except CommandError:  # a tenant, whom only a plugin that is on lets ask its group
+        return False
 
 
 def ask_plugin(cluster: Cluster, plugin: str, resource: str, **query: Any) -> Any:

@@ -14,6 +14,7 @@ from ovnloom.plugins.flows.sampler import Sampler
 from ovnloom.plugins.flows.samples import GROUP
 from ovnloom.plugins.flows.settings import FlowsConfig
 from ovnloom.sdk import Plugin, delay, hookimpl
+from ovnloom.sdk.aggregation import withdraw_while_unavailable
 from ovnloom.sdk.kubernetes import ApiError, Client
 from ovnloom.sdk.node import NodeContext, NodeWorker
 
@@ -25,7 +26,11 @@ class FlowsAgent(Plugin):
 
     @hookimpl
     def node_workers(self) -> Iterable[NodeWorker]:
-        return [self.sample]
+        return [self.sample, self.withdraw_api]
+
+    async def withdraw_api(self, context: NodeContext) -> None:
+        async with Client.load() as client:
+            await withdraw_while_unavailable(client, GROUP)
 
     async def sample(self, context: NodeContext) -> None:
         sampler = Sampler(self.config.rate)

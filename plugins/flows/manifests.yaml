@@ -1,6 +1,8 @@
 {{- $api := `
 plugin: flows
 port: 10672
+withdrawn: true
+health: {port: 10673, path: /healthz}
 container:
   command: [ovnloom, flows]
   ports: [{name: api, containerPort: 10672}, {name: metrics, containerPort: 10673}]
@@ -15,6 +17,7 @@ offers:
 ` | fromYaml }}
 {{- if .Values.func.SECURE_SERVING }}
 {{- $_ := set $api.container "args" (list "--secure-serving") }}
+{{- $_ := set $api.health "scheme" "HTTPS" }}
 {{- else if ne (include "ovnloom.tenants" .) "trusting" }}{{/* any Pod can read its metrics */}}
 {{- $_ := set $api.container "args" (list "--no-names") }}
 {{- end }}

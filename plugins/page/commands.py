@@ -10,14 +10,14 @@ import msgspec
 from aiohttp import web
 
 from ovnloom.plugins.page import addresses, items, views
+from ovnloom.plugins.page.agent import GROUP
 from ovnloom.plugins.page.model import IPS, KINDS, PODS, SHOWN, Cluster
 from ovnloom.plugins.page.questions import Questions
 from ovnloom.sdk.aggregation import AggregatedApi, Refused, Reviews, json_response
 from ovnloom.sdk.commands import configure_log, run_until_signal
 from ovnloom.sdk.kubernetes import NAMESPACES, Caches, Client
-from ovnloom.sdk.programs import ConfigError
+from ovnloom.sdk.programs import ConfigError, serving
 
-GROUP = "page.ovnloom.io"
 FILES = {"index.html": "text/html", "app.js": "text/javascript", "app.css": "text/css", "icon.svg": "image/svg+xml"}
 HEADERS = {
     "Content-Security-Policy": "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; connect-src 'self'; "
@@ -31,6 +31,7 @@ Handler = Callable[[web.Request], Awaitable[web.StreamResponse]]
 
 class Options(msgspec.Struct):
     api_port: int
+    probe_port: int
     addresses: list[str]
     kubeconfig: str
     log_level: str
@@ -94,7 +95,8 @@ async def serve(options: Options) -> None:
         caches = Caches(KINDS)
         await caches.watch(client, tasks)
         page = Page(client, caches, Questions(options.kubeconfig))
-        await page.api.serve(page.routes(), options.api_port, options.addresses, tasks)
+        async with serving(options.probe_port, list, ["127.0.0.1"]):
+            await page.api.serve(page.routes(), options.api_port, options.addresses, tasks)
 
 
 def main(given: str) -> None:

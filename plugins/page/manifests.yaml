@@ -2,8 +2,11 @@
 plugin: page
 port: 10674
 packages: true
+withdrawn: true
+health: {host: 127.0.0.1, port: 10676, path: /healthz}
 container:
   command: [ovnloom, page]
+  args: [--probe-port=10676]
   ports: [{name: api, containerPort: 10674}]
   resources:
     requests: {cpu: 10m, memory: 100Mi}

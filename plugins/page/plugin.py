@@ -24,7 +24,8 @@ class PagePlugin(Plugin):
         bind_local_ip: BindLocalIp = False,
         kubeconfig: Kubeconfig = "",
         log_level: LogLevel = "info",
+        probe_port: Annotated[int, Option(help="Port of 127.0.0.1 for /healthz. 0 turns it off.")] = 0,
     ) -> None:
         """kube-ovn-page: serves the page that `kubectl ko page` opens."""
         options = {"api_port": api_port, "addresses": own_addresses(bind_local_ip), "kubeconfig": kubeconfig, "log_level": log_level}
-        go_on_as("ovnloom.plugins.page.commands", options)
+        go_on_as("ovnloom.plugins.page.commands", options | {"probe_port": probe_port})

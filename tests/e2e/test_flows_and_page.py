@@ -298,3 +298,20 @@ def test_a_new_namespace_inherits_no_flows(pods: Pods, ko: Ko) -> None:
     cluster.eventually(lambda: "no running Pod, workload or Service is named payments" in cluster.kubectl(*asked), "no flows")
     shown = ko.says("flows", "-n", SHOP, "--since=1h")
     assert pods["db"].name in shown and BANK not in shown
+
+
+@pytest.mark.alone
+@on_demand
+def test_namespaces_are_deleted_while_both_are_down(ko: Ko) -> None:
+    cluster, both = ko.cluster, ("deployment/kube-ovn-flows", "deployment/kube-ovn-page")
+    cluster.create(namespace_spec("leaving"))
+    cluster.kubectl("-n", "kube-system", "scale", *both, "--replicas=0")
+    try:
+        cluster.eventually(lambda: not cluster.kubectl("get", "apiservices", "--selector=ovnloom.io/plugin", "-o", "name"), "withdrawal")
+        cluster.kubectl("delete", "namespace", "leaving", "--timeout=120s")
+        assert "Deployment kube-system/kube-ovn-page is scaled to 0" in ko.run("status").stdout
+        assert "kube-ovn-flows does not answer" in ko.refuses(TENANT, "flows")
+    finally:
+        cluster.kubectl("-n", "kube-system", "scale", *both, "--replicas=1")
+    cluster.eventually(lambda: bool(cluster.kubectl("get", "--raw", "/apis/flows.ovnloom.io/v1/flows")), "flows")
+    cluster.eventually(lambda: bool(cluster.kubectl("get", "--raw", "/apis/page.ovnloom.io/v1/views")), "the page")

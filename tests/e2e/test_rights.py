@@ -35,6 +35,7 @@ SELDOM = {
         Right("ovn-central", verb, "signers.certificates.k8s.io"): "looked up when it answers a request of a node"
         for verb in ("approve", "sign")
     },
+    Right("kube-ovn-cni", "delete", "apiservices.apiregistration.k8s.io"): "kube-ovn-flows or kube-ovn-page is down",
     Right("kube-ovn-cni", "watch", "ips.kubeovn.io"): "a pod's IP object comes later than its annotations",
     **{
         Right("ovn", "delete", kind): "unless the API server's garbage collector was quicker, for their owner had gone"

@@ -214,6 +214,19 @@ class ApiServer:
         """As admin, by nothing of the product. Raises ``urllib.error.HTTPError``."""
         return self._ask(verb, path, body, content_type)[0]
 
+    def attempt(self, token: str, verb: str, path: str, body: Any = None) -> str:
+        """ "" when *token* may, else what the API server says."""
+        ask = urllib.request.Request(self.url + path, method=verb, data=json.dumps(body).encode() if body is not None else None)
+        ask.add_header("Authorization", f"Bearer {token}")
+        ask.add_header("Content-Type", "application/merge-patch+json" if verb == "PATCH" else "application/json")
+        try:
+            urllib.request.urlopen(ask, context=ssl.create_default_context(cafile=str(self.home / "apiserver.crt")), timeout=30).close()
+        except urllib.error.HTTPError as error:
+            answer = error.read().decode()
+            # A kind that is not served yet gets plain text.
+            return str(json.loads(answer)["message"]) if error.headers.get_content_type() == "application/json" else answer
+        return ""
+
     def warnings(self, verb: str, path: str, body: Any) -> list[str]:
         """What kubectl would show its user as warnings about this request."""
         headers = self._ask(verb, path, body, "application/json")[1]

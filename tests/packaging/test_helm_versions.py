@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 import urllib.error
 from pathlib import Path
 
@@ -9,6 +10,7 @@ import pytest
 
 from tests.conventions import repository
 from tests.packaging.chart import CHART, UNVALIDATED_HELM, helm3
+from tests.packaging.control_plane import get
 from tests.packaging.test_chart_manual import run
 from tests.packaging.test_install import MERGE, SYSTEM, Cluster, cluster
 
@@ -65,3 +67,25 @@ def test_the_manual_resolves_a_conflict_with_kubectl(cluster: Cluster, tmp_path:
     [command] = [block for block in blocks if block.startswith("helm upgrade") and "--force-conflicts" in block]
     run(cluster, UNVALIDATED_HELM + command, tmp_path)
     assert tag(cluster) == before
+
+
+@pytest.mark.kube
+@pytest.mark.on_demand
+@pytest.mark.parametrize("version", [3, 4])
+def test_helm_takes_an_api_service_that_was_withdrawn_or_created_by_its_server(cluster: Cluster, version: int) -> None:
+    program, path = helm3() if version == 3 else None, "/apis/apiregistration.k8s.io/v1/apiservices/v1.page.ovnloom.io"
+    cluster.helm("uninstall", "ovnloom", "--no-hooks", "--ignore-not-found")
+    cluster.helm(*INSTALL, "--set-json=config.morePlugins.page={}", program=program)
+    key = cluster.get(f"{SYSTEM}/secrets/kube-ovn-reader-tls")["data"]
+    [server] = cluster.get("/apis/apps/v1/namespaces/kube-system/deployments/kube-ovn-page")["spec"]["template"]["spec"]["containers"]
+    [registration] = [json.loads(one["value"]) for one in server["env"] if one["name"] == "OVNLOOM_API_SERVICE"]
+
+    cluster.request("DELETE", path)
+    cluster.request("PATCH", f"{path}?fieldManager=ovnloom", registration, content_type="application/apply-patch+yaml")
+    cluster.helm(*UPGRADE, program=program)
+    assert cluster.get(f"{SYSTEM}/secrets/kube-ovn-reader-tls")["data"] == key
+    cluster.request("DELETE", path)
+    cluster.helm("rollback", "ovnloom", program=program)
+    assert get(cluster, path)
+    cluster.helm("uninstall", "ovnloom", "--no-hooks", program=program)
+    assert not get(cluster, path)

@@ -56,7 +56,7 @@ class Cluster(ApiServer):
     """Two nodes without kubelets; privileged pods are allowed, as kubeadm does."""
 
     def _kube_apiserver(self) -> list[str]:
-        return [*super()._kube_apiserver(), "--allow-privileged=true"]
+        return [*super()._kube_apiserver(), "--allow-privileged=true", "--enable-aggregator-routing=true"]  # it calls no ClusterIP
 
     def environment(self) -> dict[str, str]:
         """For Helm and kubectl. Helm keeps few releases, because each upgrade decodes them all."""
@@ -106,19 +106,6 @@ class Cluster(ApiServer):
                 return (await Writer(client, {}, lambda: True).apply(kind, key, workload, version)).reason
 
         return asyncio.run(apply())
-
-    def attempt(self, token: str, verb: str, path: str, body: Any = None) -> str:
-        """ "" when *token* may, else what the API server says."""
-        ask = urllib.request.Request(self.url + path, method=verb, data=json.dumps(body).encode() if body is not None else None)
-        ask.add_header("Authorization", f"Bearer {token}")
-        ask.add_header("Content-Type", MERGE if verb == "PATCH" else "application/json")
-        try:
-            urllib.request.urlopen(ask, context=ssl.create_default_context(cafile=str(self.home / "apiserver.crt")), timeout=30).close()
-        except urllib.error.HTTPError as error:
-            answer = error.read().decode()
-            # A kind that is not served yet gets plain text.
-            return str(json.loads(answer)["message"]) if error.headers.get_content_type() == "application/json" else answer
-        return ""
 
 
 @pytest.fixture(scope="module")

@@ -624,3 +624,13 @@ def test_a_command_ends_with_whoever_asked_for_it(tmp_path: Path) -> None:
         asked.stdin.close()  # as both do
         assert asked.stdout.read() == "last words\n", number
         assert asked.wait(60) == 5
+
+
+def test_a_withdrawn_api_is_not_called_off(tmp_path: Path) -> None:
+    facts, kubectl = tmp_path / "facts", tmp_path / "kubectl"
+    kubectl.write_text(STAND_IN.format(python=sys.executable, facts=str(facts)))
+    kubectl.chmod(0o755)
+    facts.write_text(json.dumps({"pods": []}))
+    assert "the plugin flows is off" in run(tmp_path, "flows").stderr
+    facts.write_text(json.dumps({"pods": [{"metadata": {"labels": {"app": "kube-ovn-flows"}}}]}))  # stands for its Deployment
+    assert "kube-ovn-flows does not answer; see `kubectl ko status`" in run(tmp_path, "flows").stderr

@@ -159,6 +159,24 @@ tolerations:
   - operator: Exists
 {{- end }}
 
+{{/* Tolerations of a single Pod that must not be placed on a dead master: all taints but unreachable:NoExecute. Tolerations cannot say "all but",
+so other taints with NoExecute are named: the usual ones, and those that the masters have. */}}
+{{- define "ovnloom.livingMasters" -}}
+{{- $keys := list "CriticalAddonsOnly" "node-role.kubernetes.io/control-plane" "node-role.kubernetes.io/master" "node-role.kubernetes.io/etcd" -}}
+{{- range (include "ovnloom.masters" . | fromJson).masters -}}
+{{- $node := dict }}{{ with .node }}{{ $node = lookup "v1" "Node" "" . }}{{ end -}}
+{{- range dig "spec" "taints" list $node -}}
+{{- if and (eq .effect "NoExecute") (not (hasPrefix "node.kubernetes.io/" .key)) }}{{ $keys = append $keys .key }}{{ end -}}
+{{- end -}}
+{{- end -}}
+- {key: node.kubernetes.io/unreachable, value: never, effect: NoExecute}  # fits no taint, and keeps Kubernetes from adding one that does
+- {key: node.kubernetes.io/not-ready, operator: Exists, effect: NoExecute, tolerationSeconds: 300}
+- {operator: Exists, effect: NoSchedule}
+{{- range uniq $keys }}
+- {key: {{ quote . }}, operator: Exists, effect: NoExecute}
+{{- end }}
+{{- end }}
+
 {{- define "ovnloom.containerImage" -}}
 image: {{ include "ovnloom.image" . }}
 imagePullPolicy: {{ .Values.image.pullPolicy }}

@@ -22,6 +22,9 @@ rules:
   - apiGroups: [""]
     resources: [events]
     verbs: [create, patch, list]  # list: what the kubelet and others said, for `ovnloom explain`
+  - apiGroups: [apiregistration.k8s.io]
+    resources: [apiservices]
+    verbs: [get]  # for `ovnloom status`
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
@@ -64,6 +67,9 @@ rules:
     resources: [leases]
     resourceNames: [kube-ovn-controller]
     verbs: [get, list, watch, patch]
+  - apiGroups: [apps]
+    resources: [deployments]
+    verbs: [list]  # for `ovnloom status`
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: Role

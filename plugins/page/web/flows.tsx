@@ -20,7 +20,7 @@ export type Flow = {
 };
 export type List<T> = { items: T[]; omitted: number; warnings: string[] };
 
-export const FLOWS_OFF = "Turn on the plugin flows to see who talks to whom.";
+export const FLOWS_OFF = "Turn on the plugin flows to see who talks to whom. If it is on, kubectl ko status says why it is down.";
 export const PERIODS = { 900: "15 minutes", 60: "minute", 3600: "hour", 86400: "day" };
 const TONES = { allowed: "good", dropped: "bad", sent: "warn" } as const;
 const REASONS: Record<string, string> = {

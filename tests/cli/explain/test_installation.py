@@ -6,7 +6,9 @@ import json
 from dataclasses import replace
 from typing import Any
 
-from ovnloom.cli.explain.cluster_state import ClusterState, LiveObject
+import msgspec
+
+from ovnloom.cli.explain.cluster_state import ClusterState, LiveDeployment, LiveObject, Server
 from ovnloom.cli.explain.installation import Installation, installation, with_unready_objects
 from ovnloom.cli.status import as_json, as_text
 from ovnloom.core.kube.cluster import CLUSTER_KEY
@@ -180,3 +182,29 @@ def replace_status(node: LiveObject, said: list[dict[str, str]]) -> LiveObject:
     made = seen({"status": {"conditions": said}})
     made.metadata, made.status.addresses = node.metadata, node.status.addresses
     return made
+
+
+def page_server(replicas: int = 1, api: Any = None, **status: Any) -> Server:
+    spec = {"replicas": replicas, "template": {"metadata": {"labels": {"app": "kube-ovn-page"}}}}
+    deployment = msgspec.convert({"metadata": {"name": "kube-ovn-page"}, "spec": spec, "status": status}, LiveDeployment)
+    return Server(deployment, "v1.page.ovnloom.io", seen({"status": {"conditions": [{"type": "Available", **api}]}}) if api else None)
+
+
+def test_a_deployment_that_is_scaled_to_zero() -> None:
+    found = status(replace(HEALTHY, servers=[page_server(replicas=0)]))
+    scaled, withdrawn = found.problems
+    assert scaled.startswith("Deployment kube-system/kube-ovn-page is scaled to 0; start it with kubectl")
+    assert withdrawn.startswith("APIService v1.page.ovnloom.io is withdrawn until the API server reaches kube-ovn-page")
+    assert "kube-ovn-page        0 of 0 ready" in as_text(found) and "an update" not in as_text(found)
+
+
+def test_a_deployment_whose_pods_are_refused() -> None:
+    refused = page_server(conditions=[{"type": "ReplicaFailure", "status": "True", "message": "exceeded quota"}])
+    assert "kube-ovn-page has no pods: exceeded quota; see kubectl" in status(replace(HEALTHY, servers=[refused])).problems[0]
+
+
+def test_an_api_that_is_not_reached_although_its_pod_is_ready() -> None:
+    running = replace(HEALTHY, ours=(*PODS, pod("kube-ovn-page")))
+    assert status(replace(running, servers=[page_server(api={"status": "True"})])).healthy
+    [problem] = status(replace(running, servers=[page_server(api={"status": "False", "message": "no route to host"})])).problems
+    assert problem.startswith("APIService v1.page.ovnloom.io is unavailable, and no Namespace") and "no route to host" in problem
