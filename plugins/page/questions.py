@@ -9,7 +9,7 @@ import signal
 from asyncio.subprocess import PIPE
 from collections.abc import Mapping
 from contextlib import suppress
-from typing import Any, Literal
+from typing import Annotated, Any, Literal
 
 import msgspec
 
@@ -26,8 +26,18 @@ MAX_ROWS = 200
 MAX_MANIFEST = 1_000_000  # bytes, without the connections that the browser appends
 
 
-class _SeenConnections(msgspec.Struct):
+class _Connection(msgspec.Struct):
+    name: str
+    question: str
+
+
+class _SeenConnections(msgspec.Struct, rename="camel"):
     kind: Literal["SeenConnections"]
+    api_version: str = "flows.ovnloom.io/v1"
+    metadata: Annotated[dict[str, str], msgspec.Meta(max_length=1)] = {}
+    connections: Annotated[list[_Connection], msgspec.Meta(max_length=10_000)] = []
+    omitted: int = 0
+    warnings: Annotated[list[str], msgspec.Meta(max_length=100)] = []
 
 
 class Questions:
@@ -73,8 +83,7 @@ class Questions:
         return Redaction(cluster).of({"facts": facts, **{key: answer[key] for key in ("verdict", "healthy", "stages", "also")}})
 
     async def plan(self, cluster: Cluster, user: str, manifests: bytes, query: Mapping[str, str]) -> Any:
-        if _size_without_connections(manifests) > MAX_MANIFEST:
-            raise Refused("the manifest is larger than 1 MB; use `kubectl ko plan` for it", 413)
+        manifests = _within_limits(manifests)
         options = [f"--namespace={query.get('namespace') or 'default'}", *(["--delete"] if query.get("delete") == "true" else [])]
         answer, redaction = await self._run(cluster, user, "plan", "--file=-", *options, stdin=manifests), Redaction(cluster)
         if not all(redaction.may_see(one["object"]) for one in answer["requested"]):
@@ -114,13 +123,16 @@ class Questions:
         raise Refused(Redaction(cluster).of(message))
 
 
-def _size_without_connections(manifests: bytes) -> int:
-    others, _, last = manifests.rpartition(b"\n---\n")
+def _within_limits(manifests: bytes) -> bytes:
+    """Returns *manifests* with only the known fields of the connections behind them: whatever else is there would escape the limit."""
+    limited, separator, last = manifests.rpartition(b"\n---\n")
     try:
-        msgspec.json.decode(last, type=_SeenConnections)
-    except msgspec.DecodeError:
-        return len(manifests)
-    return len(others)
+        connections = separator + msgspec.json.encode(msgspec.json.decode(last, type=_SeenConnections))
+    except (msgspec.DecodeError, RecursionError):
+        limited, connections = manifests, b""
+    if len(limited) > MAX_MANIFEST:
+        raise Refused("the manifest is larger than 1 MB; use `kubectl ko plan` for it", 413)
+    return limited + connections
 
 
 async def _output(argv: list[str], stdin: bytes) -> tuple[bytes, bytes]:

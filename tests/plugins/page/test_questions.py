@@ -5,7 +5,7 @@ from typing import Any
 
 import pytest
 
-from ovnloom.plugins.page.questions import MAX_MANIFEST, Questions
+from ovnloom.plugins.page.questions import MAX_MANIFEST, Questions, _within_limits
 from ovnloom.sdk.aggregation import Refused
 
 
@@ -21,3 +21,13 @@ async def test_the_server_limits_a_manifest_but_not_the_connections_behind_it(ma
     with pytest.raises(Refused) as refusal:
         await Questions("").plan(viewer, "alice", f"{'#' * manifest}\n---\n{seen}".encode(), {})
     assert refusal.value.code == code
+
+
+def test_nothing_large_passes_as_connections() -> None:
+    """The parser of YAML needs a hundred times the size of a list of numbers."""
+    head = {"apiVersion": "flows.ovnloom.io/v1", "kind": "SeenConnections", "metadata": {"name": "flows"}}
+    seen = head | {"connections": [{"name": "a -> b", "question": "pod/shop/a pod/shop/b:80 tcp 4"}], "omitted": 1, "warnings": ["late"]}
+    passed = _within_limits(f"kind: Pod\n---\n{json.dumps(seen | {'filler': [0] * MAX_MANIFEST})}".encode())
+    assert json.loads(passed.removeprefix(b"kind: Pod\n---\n")) == seen
+    with pytest.raises(Refused, match="larger than 1 MB"):
+        _within_limits(f"kind: Pod\n---\n{json.dumps(seen | {'warnings': [''] * MAX_MANIFEST})}".encode())
