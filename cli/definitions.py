@@ -9,6 +9,7 @@ from typing import Any
 import yaml
 
 from ovnloom.cli.crd_manifest import crd
+from ovnloom.core.base.errors import ConfigError
 from ovnloom.core.config import ClusterConfig
 from ovnloom.core.kube.kinds import NAMESPACES, NODES, PODS
 from ovnloom.core.kube.pod_config import POD_CONFIGS
@@ -89,7 +90,7 @@ def reviewed(plugin: type[Plugin]) -> Iterator[Mapping[str, Any]]:
 
 
 def chart_values(
-    name: str, plugin: type[Plugin] | None, agent: type[Plugin] | None, package: str, granted: Collection[str]
+    name: str, plugin: type[Plugin] | None, agent: type[Plugin] | None, package: str, granted: Collection[str], *, for_tenants: bool = False
 ) -> dict[str, Any]:
     """What the chart has to know of the plugin *name* of another package, which is in a ConfigMap of that name.
 
@@ -101,6 +102,8 @@ def chart_values(
         objects += [crd for text in crds_of(plugin, package) for crd in yaml.safe_load_all(text) if crd]
         objects += bound_roles(name, "ovn", [*rights(plugin, granted), *_further_rights(package, "controller")])
         objects += bound_roles(f"{name}-page", "kube-ovn-page", _rights_of_page(plugin, granted))
+        if for_tenants:
+            objects += _roles_of_tenants(name, plugin)
         if rules := list(reviewed(plugin)):
             values["admission"] = {name: rules}
     if agent:
@@ -111,6 +114,17 @@ def chart_values(
 def _rights_of_page(plugin: type[Plugin], granted: Collection[str]) -> list[dict[str, Any]]:
     """Returns what the page needs to run *plugin* for a trace or a plan. Without it these fail for every user."""
     return [rule | {"verbs": ["list"]} for rule in rights(plugin, granted) if "list" in rule["verbs"]]
+
+
+def _roles_of_tenants(name: str, plugin: type[Plugin]) -> Iterator[dict[str, Any]]:
+    """Yields ClusterRoles that Kubernetes adds to its roles ``view`` and ``edit``, and so to ``admin``."""
+    kinds = [kind for kind in defined_by(plugin) if kind.namespaced]
+    if not kinds:
+        raise ConfigError([f"--for-tenants: {name} defines no namespaced kind, and a role in a Namespace grants no other; leave it out"])
+    for role, verbs in (("view", READ), ("edit", ("create", "update", "patch", "delete", "deletecollection"))):
+        metadata = {"name": f"{name}-{role}", "labels": {f"rbac.authorization.k8s.io/aggregate-to-{role}": "true"}}
+        rules = [{"apiGroups": [kind.group], "resources": [kind.plural], "verbs": [*verbs]} for kind in kinds]
+        yield {"apiVersion": "rbac.authorization.k8s.io/v1", "kind": "ClusterRole", "metadata": metadata, "rules": rules}
 
 
 def _further_rights(package: str, part: str) -> list[dict[str, Any]]:

@@ -153,7 +153,10 @@ def forgotten_agents(enabled: Mapping[str, Mapping[str, EntryPoint]]) -> Iterato
 
 
 @app.command()
-def values(name: Annotated[str, typer.Argument(help="Of an installed plugin.")]) -> None:
+def values(
+    name: Annotated[str, typer.Argument(help="Of an installed plugin.")],
+    for_tenants: Annotated[bool, typer.Option("--for-tenants", help="The roles admin, edit and view get its namespaced kinds.")] = False,
+) -> None:
     """Prints what the chart has to know of a plugin of yours: its package, its kinds, and what the controller may do with them."""
     from ovnloom.cli import definitions  # here: few commands need all that it imports
 
@@ -164,8 +167,9 @@ def values(name: Annotated[str, typer.Argument(help="Of an installed plugin.")])
     ours = [entry for one in installed.values() for group, entry in one.items() if group == CONTROLLER and is_own(entry)]
     granted = {kind.resource for entry in ours for kind in definitions.kinds_read_by(class_of(entry))}
     package = next(iter(installed[name].values())).module.rpartition(".")[0]
-    print(f"# For ovnloom's chart: helm upgrade ovnloom … -f values.yaml. Written by: ovnloom plugins values {name}")
-    content = definitions.chart_values(name, sides.get(CONTROLLER), sides.get(AGENT), package, granted)
+    option = " --for-tenants" if for_tenants else ""
+    print(f"# For ovnloom's chart: helm upgrade ovnloom … -f values.yaml. Written by: ovnloom plugins values {name}{option}")
+    content = definitions.chart_values(name, sides.get(CONTROLLER), sides.get(AGENT), package, granted, for_tenants=for_tenants)
     print(definitions.as_yaml(content), end="")
 
 

@@ -66,6 +66,8 @@ class WorkerContext:
     async def patch_status(self, kind: Kind[Any], obj: Object, status: Mapping[str, object]) -> None:
         """Writes these fields of the ``status`` of *obj*; the others stay. Conditions that ``condition`` made get their times, and those of
         others stay. Raises ``Retry`` if the API server does not take them now.
+
+        It is a merge patch: a list is replaced, but a map keeps the keys that you leave out. Give a key the value ``None`` to remove it.
         """
         if not (status := self._with_times(kind, obj, status)):
             return

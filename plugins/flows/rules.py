@@ -94,4 +94,7 @@ class Rules:
             isolation = action == "drop" and not place
             field = f"spec.{place[1]}[{place[2]}]" if place else ""
             return Rule(_KINDS[key], direction, action, namespace, "" if isolation and key == "sg" else name, field, isolation, match)
-        return Rule("Plugin" if plugin else "ACL", direction, action, name=plugin or row.get("name") or "", match=match)
+        row_name = row.get("name") or ""
+        if plugin:  # by the name of its row, a plugin can say which of its objects this is
+            return Rule("Plugin", direction, action, name=plugin, field=row_name if plugin != "acl" else "", match=match)
+        return Rule("ACL", direction, action, name=row_name, match=match)
