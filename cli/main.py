@@ -187,6 +187,7 @@ def central(
     roles: Annotated[bool, typer.Option("--roles", help="Nodes have certificates, and may change only their own rows.")] = False,
     kubeconfig: Kubeconfig = "",
     log_level: LogLevel = "info",
+    late_requests: Annotated[bool, typer.Option(envvar="OVNLOOM_LATE_REQUESTS", help="Give our pods their requests in place.")] = False,
 ) -> None:
     """Runs beside OVN's databases: labels this ovn-central pod with what it leads, and says which node may report a health check."""
     from ovnloom.central import main as command
@@ -195,7 +196,7 @@ def central(
     log.configure(log_level)
     if not pod:
         raise ConfigError(["--pod: which pod is this? Give its name, or set POD_NAME"])
-    run_until_signal(command.serve(nb, sb, northd, namespace=namespace, pod=pod, roles=roles, kubeconfig=kubeconfig))
+    run_until_signal(command.serve(nb, sb, northd, namespace=namespace, pod=pod, roles=roles, resizes=late_requests, kubeconfig=kubeconfig))
 
 
 @app.command(rich_help_panel=PARTS)

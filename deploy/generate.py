@@ -31,6 +31,7 @@ MANIFESTS = TEMPLATES.parent / "manifests"
 HEADER = "# Written by deploy/generate.py from {source}: change them there.\n"
 ROLES = {"controller": ("system:ovn", "ovn"), "agent": ("system:kube-ovn-cni", "kube-ovn-cni")}
 """Part of rbac.yaml -> (prefix of the ClusterRole's name, ServiceAccount)."""
+ROLES_WHILE_ENABLED = ("interconnect",)  # off by default. The other plugins' roles have all that packages rely on
 PREFIX = "ovn.kubernetes.io/"  # of our annotations
 # NETWORK.NAMESPACE.ovn.kubernetes.io/…, and without ovn if another CNI plugin makes the interface
 OF_FURTHER_NETWORKS = "key.matches('^([^./]+[.]){2}(ovn[.]([^./]+[.])?kubernetes[.]io/|kubernetes[.]io/(ip_|mac_|logical_switch))')"
@@ -84,9 +85,13 @@ def roles(plugins: Path) -> str:
             "controller": definitions.rights(made_of[name], granted) if name in made_of else (),
             "agent": definitions.agent_rights(agents[name]) if name in agents else (),
         }
+        documents = ""
         for part, (prefix, account) in ROLES.items():
             rules = (*follows[part], *(parts.get(part) or ()))
-            text += "".join(map(_document, definitions.bound_roles(f"{prefix}:{name}", account, rules)))
+            documents += "".join(map(_document, definitions.bound_roles(f"{prefix}:{name}", account, rules)))
+        if name in ROLES_WHILE_ENABLED:
+            documents = f'{{{{- if include "ovnloom.enabled" (list . "{name}") }}}}\n{documents}{{{{- end }}}}\n'
+        text += documents
     return text
 
 

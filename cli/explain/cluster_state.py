@@ -76,11 +76,16 @@ class EnvironmentVariable(Told):
     value: str = ""
 
 
+class _Resources(msgspec.Struct):
+    requests: dict[str, str] = {}
+
+
 class ContainerSpec(Told):
     """A container of a Pod's spec."""
 
     env: list[EnvironmentVariable] = []
     image: str = ""
+    resources: _Resources = msgspec.field(default_factory=_Resources)
 
 
 class LiveSpec(msgspec.Struct, rename="camel"):

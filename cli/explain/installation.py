@@ -5,9 +5,11 @@ from __future__ import annotations
 import collections
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
+from datetime import timedelta
 
 import msgspec
 
+from ovnloom.central.late_requests import REQUESTS
 from ovnloom.cli.explain import node
 from ovnloom.cli.explain.cluster_state import (
     CONTROLLER,
@@ -26,6 +28,7 @@ from ovnloom.core.kube.events import clean
 from ovnloom.core.kube.resource import Key, Object, key_of
 from ovnloom.core.kube.status import status_json
 
+REQUESTS_DUE = timedelta(minutes=2)  # after a pod has become ready
 LEADER_LABELS = {"northbound database": "ovn-nb-leader", "southbound database": "ovn-sb-leader", "ovn-northd": NORTHD_LABEL}
 
 
@@ -74,6 +77,7 @@ def installation(
         *_without_pods(cluster),
         *_pods(cluster),
         *_apis(cluster),
+        *_without_requests(cluster),
         *(message for messages in of_nodes.values() for message in messages),
         *(message for key in sorted(errors) for message in _with_name(key, errors[key])),
     ]
@@ -180,6 +184,19 @@ def _apis(cluster: ClusterState) -> Iterator[str]:
         elif api and not api.met("Available"):
             why = api.condition("Available").message or "the API server has not reached it yet"
             yield f"APIService {name} is unavailable, and no Namespace is deleted until it is back or withdrawn: {why}; {logs}"
+
+
+def _without_requests(cluster: ClusterState) -> Iterator[str]:
+    for pod in _ours(cluster):
+        ready_since = pod.condition("Ready").last_transition_time
+        if REQUESTS not in pod.metadata.annotations or why_not_ready(pod) or not ready_since:
+            continue
+        requests = pod.spec.containers[0].resources.requests
+        if cluster.now - ready_since > REQUESTS_DUE and requests.get("cpu", "0") == requests.get("memory", "0") == "0":
+            yield (
+                f"pod {full_name(pod)} runs without its requests of CPU and memory; make room for them on node {pod.spec.node_name}, "
+                f"or look for requests.not_set in kubectl -n {cluster.namespace} logs -l app={DATABASES} --tail=-1"
+            )
 
 
 def _pods(cluster: ClusterState) -> Iterator[str]:

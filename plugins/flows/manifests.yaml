@@ -2,6 +2,7 @@
 plugin: flows
 port: 10672
 withdrawn: true
+readOnly: true
 health: {port: 10673, path: /healthz}
 container:
   command: [ovnloom, flows]

@@ -3,6 +3,7 @@ plugin: page
 port: 10674
 packages: true
 withdrawn: true
+readOnly: true
 health: {host: 127.0.0.1, port: 10676, path: /healthz}
 container:
   command: [ovnloom, page]

@@ -153,6 +153,7 @@ def test_rights_of_the_controller(manifests: list[Manifest]) -> None:
     expected |= {("create", "leases", "kube-system"), *((v, "leases", "named") for v in (*read, "patch"))}
     expected |= {(v, "configmaps", "kube-system") for v in read}  # whether Kube-OVN's are there
     expected |= {(v, "pod-configs", "") for v in (*read, "create", "patch", "delete")}
+    expected |= {("get", "apiservices", ""), ("list", "deployments", "kube-system")}  # for `ovnloom status`
     assert rights(manifests, "ovn") == expected
 
 
@@ -170,7 +171,16 @@ def test_rights_of_ovn_central(manifests: list[Manifest]) -> None:
         ("patch", f"{requests}/{part}", "") for part in ("approval", "status")
     }
     expected |= {("approve", "signers", "named"), ("sign", "signers", "named")}
-    assert rights(manifests, "ovn-central") == expected | {("patch", "pods", "kube-system")}
+    expected |= {(verb, resource, "") for verb in ("list", "watch") for resource in ("nodes", "pods")}  # whether a node has room
+    assert rights(manifests, "ovn-central") == expected | {("patch", "pods", "kube-system"), ("patch", "pods/resize", "kube-system")}
+
+
+def test_interconnect_has_roles_only_while_it_is_on(manifests: list[Manifest]) -> None:
+    def roles(rendered: list[Manifest]) -> list[Manifest]:
+        return [one for one in rendered if one["metadata"]["name"].endswith(":interconnect")]
+
+    assert not roles(manifests)
+    assert len(roles(render(func={"ENABLE_IC": True}))) == 6
 
 
 def test_rights_of_a_switch(manifests: list[Manifest]) -> None:
@@ -189,7 +199,7 @@ def test_the_databases_keys_are_on_their_nodes_only(manifests: list[Manifest]) -
 
 def test_the_lease_is_the_one_the_controller_runs_for(manifests: list[Manifest]) -> None:
     rules = find(manifests, "Role", "system:ovn")["rules"]
-    assert [rule.get("resourceNames") for rule in rules] == [None, [names.CONTROLLER]]
+    assert [rule.get("resourceNames") for rule in rules if rule["resources"] == ["leases"]] == [None, [names.CONTROLLER]]
 
 
 def told_to_the_controller(manifests: list[Manifest]) -> dict[str, str]:

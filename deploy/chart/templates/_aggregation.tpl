@@ -1,7 +1,7 @@
 {{/* The server of the API group PLUGIN.ovnloom.io (ovnloom.sdk.aggregation), with its APIService and rights. It runs on a master.
 (dict "root" . "plugin" "page" "port" 10674 "container" FURTHER_FIELDS "reads" ITS_RULES "offers" RULES_FOR_ALL_USERS), and optionally
   withdrawn  true: agents may delete the APIService while it is unavailable (withdraw_while_unavailable), and the server creates it again
-  readOnly   true: it reads OVN's databases through ovn-reader. Otherwise it has the certificate that may write them
+  readOnly   true: it reads OVN's databases through ovn-reader, which runs with flows or page. Otherwise it has the certificate that may write them
   health     the httpGet of its probes for liveness */}}
 {{- define "ovnloom.aggregatedApi" -}}
 {{- $root := .root -}}{{- $name := printf "kube-ovn-%s" .plugin -}}{{- $group := printf "%s.ovnloom.io" .plugin -}}
@@ -14,6 +14,7 @@ metadata:
   labels: {app: {{ $name }}}
   annotations:
     ovnloom.io/api-service: v1.{{ $group }}  # for `ovnloom status`
+    ovnloom.io/late-requests: "true"  # its next Pod may start on another master, which may be full
     {{- if .packages }}
     ovnloom.io/packages: "true"  # it loads the plugins of other packages, too
     {{- end }}
@@ -41,8 +42,8 @@ spec:
         - name: {{ $name }}
           {{- toYaml .container | nindent 10 }}
           env:
-            - {name: OVNLOOM_NB, value: {{ include "ovnloom.remotes" (list $root 6641) | quote }}}
-            - {name: OVNLOOM_SB, value: {{ include "ovnloom.remotes" (list $root 6642) | quote }}}
+            - {name: OVNLOOM_NB, value: {{ include "ovnloom.remotes" (list $root (.readOnly | default false | ternary 10675 6641)) | quote }}}
+            - {name: OVNLOOM_SB, value: {{ include "ovnloom.remotes" (list $root (.readOnly | default false | ternary 10675 6642)) | quote }}}
             {{- if $root.Values.networking.ENABLE_SSL }}
             - {name: OVNLOOM_TLS, value: /var/run/tls}
             {{- end }}
@@ -67,7 +68,7 @@ spec:
             periodSeconds: 3
             timeoutSeconds: 5
           volumeMounts: {{ include "ovnloom.tlsMount" $root | fromYamlArray | toJson }}
-      volumes: {{ include "ovnloom.tlsVolume" $root | fromYamlArray | toJson }}
+      volumes: {{ include (.readOnly | default false | ternary "ovnloom.readerTlsVolume" "ovnloom.tlsVolume") $root | fromYamlArray | toJson }}
 ---
 apiVersion: v1
 kind: Service

@@ -329,6 +329,16 @@ capabilities: {drop: [ALL]}
 {{- end }}
 {{- end }}
 
+{{/* Not empty if ovn-reader runs. */}}
+{{- define "ovnloom.hasReaders" -}}
+{{- include "ovnloom.enabled" (list . "flows") }}{{ include "ovnloom.enabled" (list . "page") -}}
+{{- end }}
+{{- define "ovnloom.readerTlsVolume" -}}
+{{- if .Values.networking.ENABLE_SSL }}
+- {name: tls, secret: {secretName: kube-ovn-reader-tls, defaultMode: 0440}}
+{{- end }}
+{{- end }}
+
 {{- define "ovnloom.nodeCaMount" -}}
 {{- if .Values.networking.ENABLE_SSL }}
 - name: node-ca

@@ -75,6 +75,12 @@ and `packages` if its containers may need some. */}}
 {{- $settings := deepCopy (get ($root.Values.workloads | default dict) .plugin | default dict) -}}
 {{- $_ := merge $settings (pick (get $root.Values $object.metadata.name | default dict) "requests" "limits") -}}{{/* Kube-OVN's own values */}}
 {{- include "ovnloom.pluginPod" (dict "root" $root "plugin" .plugin "settings" $settings "kind" $object.kind "template" $spec.template "packages" (or .packages (hasKey ($object.metadata.annotations | default dict) "ovnloom.io/packages"))) -}}
+{{- if hasKey ($object.metadata.annotations | default dict) "ovnloom.io/late-requests" -}}
+{{- $main := first $spec.template.spec.containers -}}
+{{- $late := include "ovnloom.lateRequests" (list $root $main.resources) | fromYaml -}}
+{{- $_ := set $main "resources" $late.resources -}}
+{{- $_ := merge $spec.template.metadata (pick $late "annotations") -}}
+{{- end -}}
 {{- end -}}
 {{- toYaml $object -}}
 {{- end }}

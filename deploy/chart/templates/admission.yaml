@@ -107,6 +107,37 @@ metadata:
 spec:
   policyName: ovn-central-own-pod
   validationActions: [Deny]
+{{- if include "ovnloom.canResize" . }}
+---
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicy
+metadata:
+  name: ovn-central-late-requests
+spec:
+  failurePolicy: Fail
+  matchConstraints:
+    resourceRules:
+      - apiGroups: [""]
+        apiVersions: [v1]
+        resources: [pods/resize]
+        operations: [UPDATE]
+  matchConditions:
+    - name: an-ovn-central
+      expression: request.userInfo.username == "system:serviceaccount:{{ .Values.namespace }}:ovn-central"
+  validations:
+    - expression: >-
+        "ovnloom.io/requests" in oldObject.metadata.?annotations.orValue({}) || oldObject.metadata.?labels.?app.orValue("") == "ovs"
+      messageExpression: >-
+        "ovn-central may resize only Pods of ovnloom, not " + request.name
+---
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicyBinding
+metadata:
+  name: ovn-central-late-requests
+spec:
+  policyName: ovn-central-late-requests
+  validationActions: [Deny]
+{{- end }}
 ---
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicy

@@ -10,6 +10,7 @@ write is said by the policies below. */}}
 {{- $account := printf "{name: the-jobs, expression: \"request.userInfo.username == 'system:serviceaccount:%s:kube-ovn-certificates'\"}" .Values.namespace }}
 {{- $secrets := ternary (list "kube-ovn-former-tls" "kube-ovn-tls" "kube-ovn-node-ca" "kube-ovn-webhook") (list "kube-ovn-webhook") .Values.networking.ENABLE_SSL }}
 {{- if (.Values.certificates | default dict).databases }}{{ $secrets = without $secrets "kube-ovn-former-tls" "kube-ovn-tls" }}{{ end }}
+{{- if and .Values.networking.ENABLE_SSL (include "ovnloom.hasReaders" .) }}{{ $secrets = append $secrets "kube-ovn-reader-tls" }}{{ end }}
 apiVersion: v1
 kind: ServiceAccount
 metadata:

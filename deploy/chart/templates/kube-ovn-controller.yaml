@@ -1,4 +1,8 @@
 {{- $replicas := include "ovnloom.controllerReplicas" . | int }}
+{{- $late := dict "resources" (pick (index .Values "kube-ovn-controller") "requests" "limits") }}
+{{- if lt $replicas (len (splitList "," (include "ovnloom.members" .))) }}{{/* its next Pod starts on another master, which may be full */}}
+{{- $late = include "ovnloom.lateRequests" (list . $late.resources) | fromYaml }}
+{{- end }}
 apiVersion: apps/v1
 kind: Deployment
 metadata:
@@ -17,6 +21,9 @@ spec:
       labels: {app: kube-ovn-controller, component: network, type: infra}
       annotations:
         checksum/config: {{ include "ovnloom.config" . | sha256sum }}
+        {{- with $late.annotations }}
+        {{- toYaml . | nindent 8 }}
+        {{- end }}
         {{- if .Values.packages }}
         kubectl.kubernetes.io/default-container: kube-ovn-controller
         {{- include "ovnloom.packageChecksum" . | nindent 8 }}
@@ -91,9 +98,7 @@ spec:
             periodSeconds: 15
             timeoutSeconds: 10
             failureThreshold: 5
-          resources:
-            requests: {{ toYaml (index .Values "kube-ovn-controller").requests | nindent 14 }}
-            limits: {{ toYaml (index .Values "kube-ovn-controller").limits | nindent 14 }}
+          resources: {{ toJson $late.resources }}
           volumeMounts:
             - {name: config, mountPath: /etc/ovnloom, readOnly: true}
             - {name: webhook, mountPath: /var/run/webhook, readOnly: true}

@@ -66,6 +66,9 @@ spec:
             - {name: OVN_NORTHD_N_THREADS, value: {{ .Values.networking.OVN_NORTHD_N_THREADS | int64 | quote }}}
             {{- include "ovnloom.logLevel" (list . "ovn-central") | nindent 12 }}
             {{- include "ovnloom.logVariable" . | nindent 12 }}
+            {{- if include "ovnloom.canResize" . }}
+            - {name: OVNLOOM_LATE_REQUESTS, value: "true"}
+            {{- end }}
             - {name: PROBE_PORT, value: "10669"}
             - {name: ELECTION_TIMER, value: {{ .Values.networking.ELECTION_TIMER | int64 | quote }}}
           startupProbe:  # for an hour: a large database on a slow machine, or a member that waits for the others

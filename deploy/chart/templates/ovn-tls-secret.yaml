@@ -41,6 +41,25 @@ data:
   tls.crt: {{ $pair.Cert | b64enc }}
   tls.key: {{ $pair.Key | b64enc }}
 {{- end }}
+{{- if include "ovnloom.hasReaders" . }}
+---
+apiVersion: v1
+kind: Secret
+metadata:
+  name: kube-ovn-reader-tls  # ovn-reader and who may read there. No other server knows its authority
+  namespace: {{ .Values.namespace }}
+type: Opaque
+data:
+{{- with lookup "v1" "Secret" .Values.namespace "kube-ovn-reader-tls" }}
+  {{- toYaml .data | nindent 2 }}
+{{- else }}
+{{- $ca := genCA "ovnloom CA of readers" 3650 }}
+{{- $pair := genSignedCert "ovn-reader" nil (list "ovn-reader") 3650 $ca }}
+  cacert: {{ $ca.Cert | b64enc }}
+  cert: {{ $pair.Cert | b64enc }}
+  key: {{ $pair.Key | b64enc }}
+{{- end }}
+{{- end }}
 {{- if or $former (and $databases (not $nodes)) }}
 ---
 apiVersion: v1

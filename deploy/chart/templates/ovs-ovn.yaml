@@ -1,6 +1,7 @@
 {{- $update := (index .Values "ovs-ovn").updateStrategy | default dict }}
 {{- $how := $update.type | default "RollingUpdate" }}
 {{- $modules := not .Values.DISABLE_MODULES_MANAGEMENT }}
+{{- $late := include "ovnloom.lateRequests" (list . (pick (index .Values "ovs-ovn") "requests" "limits")) | fromYaml }}
 apiVersion: apps/v1
 kind: DaemonSet
 metadata:
@@ -19,10 +20,13 @@ spec:
   template:
     metadata:
       labels: {app: ovs, component: network, type: infra}
+      {{- with $late.annotations }}
+      annotations: {{ toJson . }}
+      {{- end }}
     spec:
       hostNetwork: true
       hostPID: true  # ovs-appctl finds a daemon by its process id, from the other pods too; the next Pod ends this one's daemons
-      priorityClassName: system-node-critical  # on a full node, the new Pod of an update preempts others
+      priorityClassName: system-node-critical
       serviceAccountName: ovn-ovs
       automountServiceAccountToken: {{ .Values.networking.ENABLE_SSL }}  # it names the node: the node's certificate is asked for with it
       {{- include "ovnloom.onNodes" . | nindent 6 }}
@@ -99,9 +103,7 @@ spec:
             periodSeconds: 30
             timeoutSeconds: 15
             failureThreshold: 3
-          resources:
-            requests: {{ toYaml (index .Values "ovs-ovn").requests | nindent 14 }}
-            limits: {{ toYaml (index .Values "ovs-ovn").limits | nindent 14 }}
+          resources: {{ toJson $late.resources }}
           volumeMounts:
             {{- if $modules }}
             - {name: modules, mountPath: /lib/modules, readOnly: true}

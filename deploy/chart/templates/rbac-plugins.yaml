@@ -145,6 +145,7 @@ subjects:
 - kind: ServiceAccount
   name: ovn
   namespace: '{{ .Values.namespace }}'
+{{- if include "ovnloom.enabled" (list . "interconnect") }}
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
@@ -225,6 +226,7 @@ subjects:
 - kind: ServiceAccount
   name: kube-ovn-cni
   namespace: '{{ .Values.namespace }}'
+{{- end }}
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole

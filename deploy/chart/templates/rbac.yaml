@@ -80,6 +80,28 @@ rules:
   - apiGroups: [""]
     resources: [pods]
     verbs: [patch]  # its own only: admission.yaml
+  {{- if include "ovnloom.canResize" . }}
+  - apiGroups: [""]
+    resources: [pods/resize]
+    verbs: [patch]  # ovnloom's only: admission.yaml
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRole
+metadata:
+  name: system:room:ovn-central
+rules:
+  - apiGroups: [""]
+    resources: [nodes, pods]
+    verbs: [list, watch]  # whether a node has room for the requests of a Pod of ours
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRoleBinding
+metadata:
+  name: system:room:ovn-central
+roleRef: {apiGroup: rbac.authorization.k8s.io, kind: ClusterRole, name: "system:room:ovn-central"}
+subjects:
+  - {kind: ServiceAccount, name: ovn-central, namespace: {{ .Values.namespace }}}
+  {{- end }}
 {{- range list (list "system:ovn" "ovn") (list "system:ovn-central" "ovn-central") }}
 ---
 apiVersion: rbac.authorization.k8s.io/v1

@@ -47,6 +47,7 @@ FORMER, DATABASES, NODES = "kube-ovn-former-tls", "kube-ovn-tls", "kube-ovn-node
 KINDS = {
     FORMER: Kind("Opaque", "cacert", "cert", "key", "ovn"),
     DATABASES: Kind("Opaque", "cacert", "cert", "key", "ovn"),
+    "kube-ovn-reader-tls": Kind("Opaque", "cacert", "cert", "key", "ovn-reader"),
     NODES: Kind("Opaque", "ca.crt", "tls.crt", "tls.key", "ovn-nodes", "ca.key"),
     WEBHOOK: Kind("kubernetes.io/tls", "ca.crt", "tls.crt", "tls.key", f"{WEBHOOK}.{{namespace}}.svc"),
 }

@@ -82,6 +82,12 @@ remotes() {
   echo "${list#,}"
 }
 
+listen_on() { # the addresses the databases listen on
+  if [ "${ENABLE_BIND_LOCAL_IP:-true}" = true ]; then tr , '\n' <<<"${POD_IPS:-$ME}"
+  elif [ -e /proc/net/if_inet6 ]; then echo ::
+  else echo 0.0.0.0; fi
+}
+
 # ENABLE_SSL, NODE_IPS, EXTRA_RELAYS -> PROTOCOL, MEMBERS, RELAY_PORTS
 RELAY_PORTS=()
 while ((${#RELAY_PORTS[@]} < ${EXTRA_RELAYS:-0})); do RELAY_PORTS+=($((10681 + ${#RELAY_PORTS[@]}))); done

@@ -1,9 +1,9 @@
 #!/usr/bin/python3 -SB
-"""Whether a Pod of ovs-ovn, ovn-central or ovn-ic-server is ready and live. It asks the daemons on their sockets and starts no program.
+"""Whether a Pod of ovs-ovn, ovn-central, ovn-reader or ovn-ic-server is ready and live. It asks the daemons and starts no program.
 
-    probes.py switch|central|interconnect ready|live    prints what is wrong and exits with 1
-    probes.py switch|central|interconnect serve PORT    answers the kubelet at http://127.0.0.1:PORT/ready and /live
-    probes.py switch started                            blocks until this very Pod runs the node's switch and is ready
+    probes.py switch|central|reader|interconnect ready|live    prints what is wrong and exits with 1
+    probes.py switch|central|reader|interconnect serve PORT    answers the kubelet at http://127.0.0.1:PORT/ready and /live
+    probes.py switch started                                   blocks until this very Pod runs the node's switch and is ready
 
 Each check for liveness also rotates the daemons' log files. That for the readiness of ovn-central also moves clients off a failed member,
 and that of ovs-ovn helps ovn-controller to a new Raft cluster.
@@ -257,9 +257,14 @@ def interconnect_ready() -> None:
     require_served("ovn_ic_sb_db", "OVN_IC_Southbound")
 
 
+def reader_live() -> None:
+    require_answer("the relay", f"{OVN}/reader.ctl")
+
+
 CHECKS: Mapping[str, Mapping[str, Callable[[], None]]] = {
     "switch": {"ready": switch_ready, "live": switch_live},
     "central": {"ready": central_ready, "live": central_live},
+    "reader": {"ready": reader_live, "live": reader_live},
     "interconnect": {"ready": interconnect_ready},
 }
 

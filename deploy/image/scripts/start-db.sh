@@ -36,12 +36,6 @@ fi
 }
 mkdir -p "$DB_DIR" "$RUN_DIR"
 
-listen_on() { # the addresses the databases listen on
-  if [ "${ENABLE_BIND_LOCAL_IP:-true}" = true ]; then tr , '\n' <<<"${POD_IPS:-$ME}"
-  elif [ -e /proc/net/if_inet6 ]; then echo ::
-  else echo 0.0.0.0; fi
-}
-
 # Where to listen is this member's own affair, so it stands in a local database beside the replicated one. Other members read in it which schema
 # this one's image has.
 local_config() { # local_config nb|sb PORT PROBE_MS

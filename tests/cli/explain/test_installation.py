@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 from dataclasses import replace
+from datetime import timedelta
 from typing import Any
 
 import msgspec
@@ -208,3 +209,15 @@ def test_an_api_that_is_not_reached_although_its_pod_is_ready() -> None:
     assert status(replace(running, servers=[page_server(api={"status": "True"})])).healthy
     [problem] = status(replace(running, servers=[page_server(api={"status": "False", "message": "no route to host"})])).problems
     assert problem.startswith("APIService v1.page.ovnloom.io is unavailable, and no Namespace") and "no route to host" in problem
+
+
+def test_a_pod_that_does_not_get_its_requests() -> None:
+    def problems(cpu: str, minutes: int) -> Any:
+        metadata = {"name": "p", "labels": {"app": "kube-ovn-page", "component": "network"}, "annotations": {"ovnloom.io/requests": "{}"}}
+        spec = {"nodeName": "n1", "containers": [{"resources": {"requests": {"cpu": cpu, "memory": "0"}}}]}
+        ready = {"type": "Ready", "status": "True", "lastTransitionTime": (NOW - timedelta(minutes=minutes)).isoformat()}
+        page = seen({"metadata": metadata, "spec": spec, "status": {"conditions": [ready]}})
+        return status(replace(HEALTHY, ours=(*PODS, page))).problems
+
+    assert not problems("10m", minutes=3) and not problems("0", minutes=1)
+    assert "runs without its requests of CPU and memory; make room for them on node n1" in problems("0", minutes=3)[0]
