@@ -260,6 +260,26 @@ def test_a_lost_database_does_not_lose_the_tunnels_address(registered: Node) -> 
     wait_for(lambda: "198.51.100.254 dev br-phy" in registered.box.shell("ip route show 203.0.113.0/24").replace("via ", ""))
 
 
+@pytest.mark.parametrize(
+    "change",
+    [
+        "ip address del 198.51.100.1/24 dev br-phy; ip address add 198.51.100.33/24 dev br-phy",
+        pytest.param("ip address add 198.51.100.33/24 dev tun0", marks=pytest.mark.on_demand),
+    ],
+    ids=["on the bridge", "on the NIC"],
+)
+def test_a_changed_address_replaces_the_former_one(registered: Node, change: str) -> None:
+    check_addresses_and_routes(registered)
+    registered.box.shell(change)
+    registered.end()
+    registered.start()
+    registered.wait_ready()
+    assert registered.vsctl("get", "Open_vSwitch", ".", "external_ids:ovn-encap-ip") == "198.51.100.33"
+    wait_for(lambda: registered.addresses("br-phy") == ["198.51.100.33/24", "2001:db8::1/64"])
+    assert registered.vsctl("get", "Bridge", "br-phy", "external_ids:addresses") == "198.51.100.33/24 2001:db8::1/64"
+    wait_for(lambda: "via 198.51.100.254 dev br-phy" in registered.box.shell("ip route show 203.0.113.0/24"))
+
+
 def test_what_is_wrong_is_named(node: Node) -> None:
     assert "needs IFACE: a NIC of its own" in node.refuses(IFACE="")
     assert "no NIC matches IFACE=wlan0; there are: " in node.refuses(IFACE="wlan0")

@@ -3,7 +3,8 @@
 # TUNNEL_NIC  the NIC that br-phy takes over (netdev only, else empty)      ENCAP_IP  the tunnels' address
 # ADDRESSES   with prefix length, of TUNNEL_NIC or of br-phy, which keeps them in its external_ids: after the first start
 #             they are no longer on the NIC, and after a reboot not on br-phy
-TUNNEL_NIC="" ENCAP_IP="" ADDRESSES=()
+# KEPT_ADDRESSES  those that br-phy had in its external_ids before this start
+TUNNEL_NIC="" ENCAP_IP="" ADDRESSES=() KEPT_ADDRESSES=""
 
 matching_nic() { # the first NIC that IFACE names
   local pattern name
@@ -29,6 +30,17 @@ routes_of() { # those that somebody made; a router's advertisements come again b
 }
 kept() { vsctl --if-exists get Bridge br-phy "external_ids:$1" 2>/dev/null | tr -d '"'; }
 
+bridge_addresses() { # bridge_addresses NIC PATTERN: those of one family that br-phy is to have. What somebody has set since the last start counts
+  local on_nic on_bridge="" recorded
+  on_nic=$(addresses_of "$1")
+  [ ! -e /sys/class/net/br-phy ] || on_bridge=$(addresses_of br-phy | grep "$2") # the kernel keeps it, also without the switch's database
+  recorded=$(grep "$2" <<<"$KEPT_ADDRESSES")
+  if grep -q "$2" <<<"$on_nic"; then grep "$2" <<<"$on_nic"
+  elif [ -z "$on_bridge" ]; then [ -n "$on_nic" ] || grep . <<<"$recorded"
+  elif grep -qvxFf <(echo "$on_bridge") <<<"$recorded"; then echo "$on_bridge" # one has been replaced, or none is recorded
+  else echo "$recorded"; fi                                                    # further ones, such as a virtual address, are not ours to restore
+}
+
 find_tunnel() {
   local nic
   if [ -z "$IFACE" ]; then
@@ -51,9 +63,8 @@ find_tunnel() {
       log "the default route leaves by $nic: were the switch to take it over, a dead ovs-vswitchd would cut off the node; IFACE must be another NIC"
       return 1
     fi
-    ((${#ADDRESSES[@]})) || IFS=' ' read -ra ADDRESSES <<<"$(kept addresses)"
-    # without the switch's database, br-phy may still be there: the kernel keeps it
-    ((${#ADDRESSES[@]})) || [ ! -e /sys/class/net/br-phy ] || mapfile -t ADDRESSES < <(addresses_of br-phy)
+    KEPT_ADDRESSES=$(kept addresses | tr ' ' '\n')
+    mapfile -t ADDRESSES < <(bridge_addresses "$nic" '[.]'; bridge_addresses "$nic" :)
   fi
   ((${#ADDRESSES[@]})) || {
     log "$nic has no address for the tunnels"
@@ -65,7 +76,11 @@ find_tunnel() {
 make_br_phy() {
   local routes
   routes=$(routes_of "$TUNNEL_NIC")
-  [ -n "$routes" ] || routes=$(kept routes)
+  if [ -z "$routes" ]; then
+    routes=$(kept routes)
+    # With another address there may be other routes. Those of before may have gone with the old address, and still be right.
+    [ "${ADDRESSES[*]}" = "${KEPT_ADDRESSES//$'\n'/ }" ] || routes=$(tr ';' '\n' <<<"$routes$(routes_of br-phy)" | awk 'NF && !seen[$0]++' | tr '\n' ';')
+  fi
   [ -n "$routes" ] || routes=$(routes_of br-phy)
   vsctl --may-exist add-br br-phy -- set Bridge br-phy datapath_type=netdev fail_mode=standalone external_ids:vendor=kube-ovn \
     external_ids:nic="$TUNNEL_NIC" external_ids:addresses="\"${ADDRESSES[*]}\"" external_ids:routes="\"$routes\"" \
@@ -81,6 +96,9 @@ take_addresses() { # take_addresses PID: the addresses and routes of the NIC mov
   # The kernel still hears what the NIC receives, and would answer ARP for br-phy's addresses with the NIC's own MAC. A node that believes it
   # sends its tunnels' packets past the switch.
   ip link set "$TUNNEL_NIC" up arp off
+  for address in $KEPT_ADDRESSES; do # first, because the kernel deletes the newer addresses of a network with its oldest
+    [[ " ${ADDRESSES[*]} " == *" $address "* ]] || ip address del "$address" dev br-phy 2>/dev/null
+  done
   for address in "${ADDRESSES[@]}"; do
     if [[ $address == *:* ]]; then ip address replace "$address" dev br-phy nodad; else ip address replace "$address" dev br-phy; fi
   done
