@@ -48,6 +48,9 @@ class Cluster(Protocol):
     def settle(self) -> None:
         """Starts a controller if none runs, and waits until it has nothing left to do."""
 
+    def settle_statuses(self) -> None:
+        """Waits until the statuses are written too, which a controller does at intervals."""
+
     def expire_tombstones(self) -> None: ...
 
 
@@ -96,6 +99,9 @@ class InMemory:
     def settle(self) -> None:
         if self._stopped:
             self.fake, self._stopped = self.fake.restarted(*self._plugins()), False
+        self.fake.settle()
+
+    def settle_statuses(self) -> None:
         self.fake.settle()
 
     def expire_tombstones(self) -> None:

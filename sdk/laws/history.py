@@ -140,6 +140,7 @@ def history(scenario: Scenario) -> Iterator[str]:
     for _ in range(scenario.steps):
         life.step(fresh)
         cluster.expire_tombstones()
+        cluster.settle_statuses()
         fresh = _without_history(scenario, cluster, life)
         if not {failure.message for failure in fresh.failures} <= usual:
             continue

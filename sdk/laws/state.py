@@ -31,6 +31,7 @@ if TYPE_CHECKING:
 Objects: TypeAlias = Mapping[str, Sequence["Object"]]  # by resource
 
 MOST_SHOWN = 4  # differences in a message
+OF_KUBERNETES = ("Namespace", "Node", "Pod")  # kinds whose status its own components write
 OF_THE_MOMENT = ("Time", "Generation")  # endings of fields in a status
 
 
@@ -92,7 +93,7 @@ def status_facts(caches: Mapping[str, Cache[Object]], manifests: Iterable[Manife
     for cache in caches.values():
         for obj in cache.all():
             name = Identity(cache.kind.kind, obj.metadata.namespace, obj.metadata.name)
-            if name in wanted:
+            if name in wanted and name.kind not in OF_KUBERNETES:
                 facts |= {Fact(str(name), text) for text in _leaves("status", plain(obj).get("status"))}
     return facts
 

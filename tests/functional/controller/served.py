@@ -104,6 +104,13 @@ class Served:
             self._in_loop(self._start())
         until(lambda: self._in_loop(self._has_settled()), "the controller always has something to do", 120)
 
+    def settle_statuses(self) -> None:
+        async def are_written() -> bool:
+            work = self._controller.publishing._status_work
+            return await self._has_settled() and bool(work._waiters) and not work.is_set()
+
+        until(lambda: self._in_loop(are_written()), "the controller always has statuses to write", 120)
+
     def expire_tombstones(self) -> None:
         """A controller that starts deletes them."""
         if any("/tombstones" in row.owner_tag for row in self.replica.owned()):
