@@ -135,6 +135,7 @@ MODULES = {
     "The static routes of a Vpc: `ovnloom.sdk.routes`": "routes",
     "Replies that go back the way the request came: `ovnloom.sdk.replies`": "replies",
     "Inner addresses when a translation goes: `ovnloom.sdk.translated`": "translated",
+    "The ranges of ClusterIPs: `ovnloom.sdk.service_ranges`": "service_ranges",
     "Forwarded ports that get no reply: `ovnloom.sdk.forwarded`": "forwarded",
     "Whether a node reaches a physical network: `ovnloom.sdk.uplinks`": "uplinks",
     "Label selectors: `ovnloom.sdk.selectors`": "selectors",

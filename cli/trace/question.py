@@ -34,6 +34,7 @@ from ovnloom.core.kube.names import (
 from ovnloom.core.kube.resource import Key, Object
 from ovnloom.core.reading.view import View
 from ovnloom.sdk.names import DEFAULT_GATEWAY, DEFAULT_ROUTE
+from ovnloom.sdk.service_ranges import service_ranges
 
 SERVICES = "services"  # the kind of the objects that are balanced
 ON_GATEWAY = "cr-"  # before the name of a router port: its part on the gateway node (ovn-sb(5), chassisredirect)
@@ -177,7 +178,8 @@ class Resolver:
         overlays = (subnet for subnet in self._subnets.values() if not subnet.spec.vlan and subnet.reached_by_nodes(self._cluster.router))
         if any(block.contains(address) for subnet in overlays for block in subnet.applied_blocks):
             return True
-        return self.network.is_balanced(address) and any(block.contains(address) for block in net.networks(self._cluster.service_cidr))
+        ranges = service_ranges(View(self._caches), self._cluster)
+        return self.network.is_balanced(address) and any(block.contains(address) for block in ranges)
 
     def leads_to_target(self, hop: Hop, question: Question) -> bool:
         """False if *hop* sends into another Vpc than that of the target, which may have the same addresses."""

@@ -54,7 +54,7 @@ def _merge(kinds: list[Kind[Any]]) -> Kind[Any]:
     namespace = first.namespace if len({kind.namespace for kind in kinds}) == 1 else ""
     render_if = first.render_if if first.resource in _CORE else _any_of([(kind.render_if, kind.struct) for kind in kinds], struct)
     defined = {name: getattr(owner, name) for name in ("crd", "optional", "invalid_reason", "ready_reason", "revise")}
-    merged = replace(first, **defined)
+    merged = replace(first, **defined, may_be_forbidden=all(kind.may_be_forbidden for kind in kinds))
     return replace(merged, struct=struct, indexes=indexes, field_selector=selector, namespace=namespace, render_if=render_if)
 
 

@@ -111,6 +111,11 @@ class Reflector(Generic[T]):
         """Whether the cluster may lack the kind."""
         return self._kind.optional
 
+    def can_do_without(self, error: ApiError) -> bool:
+        """Returns whether *error* says that the kind is not to be had, and its readers can go on without it."""
+        is_forbidden = error.status == 403 and self._kind.may_be_forbidden
+        return self._kind.optional and (error.not_found or is_forbidden)
+
     @property
     def cache(self) -> Cache[T]:
         return self._cache
@@ -207,7 +212,7 @@ class Reflector(Generic[T]):
                 error = caught
                 list_first = list_first or error.gone or error.not_found
                 self._etcd_check.watch_broke(error)
-                if error.not_found and self._kind.optional:
+                if self.can_do_without(error):
                     self._synced.set()
                 if error.status in (403, 404):
                     self._answered.set()

@@ -101,6 +101,7 @@ class Kind(Generic[T_co]):
     | ``namespaced`` | ``False`` for a kind without namespaces |
     | ``indexes`` | ways to find objects by ``view.select``: a name for each, and a function from an object to the values it is found by |
     | ``optional`` | the cluster may lack the kind; without this the controller does not start before its CRD is installed |
+    | ``may_be_forbidden`` | with ``optional``: without the right to list the kind, the cluster counts as lacking it |
     | ``invalid_reason`` | the reason of Events about an object that ``validate`` complains about |
     | ``field_selector`` | only objects that match, as with ``kubectl get --field-selector`` |
     | ``render_if`` | the hooks are called only for objects for which this is true. ``view`` has all of them |
@@ -164,6 +165,7 @@ class Kind(Generic[T_co]):
     crd: Crd | None = field(default=None, compare=False, repr=False)
     ready_reason: str = field(default="", compare=False)
     revise: Callable[[Any, Any], Any] | None = field(default=None, compare=False, repr=False)
+    may_be_forbidden: bool = False
     resource: str = field(init=False, repr=False, compare=False)  # with its group: ``pods``, ``mirrors.example.com``
 
     def __post_init__(self) -> None:

@@ -44,7 +44,7 @@ class Rereading:
             try:
                 await reflector.refresh()
             except ApiError as error:
-                if not (error.not_found and reflector.optional):
+                if not reflector.can_do_without(error):
                     raise
                 reflector.cache.absent_at = known
 

@@ -33,6 +33,7 @@ from ovnloom.sdk import (
     shown,
 )
 from ovnloom.sdk.names import CHASSIS, IC_GATEWAY_LABEL, REMOTE_TUNNELS, TRANSIT_ADDRESSES
+from ovnloom.sdk.service_ranges import SERVICE_CIDRS
 from ovnloom.sdk.uplinks import switch_restarts
 
 
@@ -46,7 +47,7 @@ class InterconnectPlugin(Plugin):
     @hookimpl
     def resource_kinds(self) -> Iterable[Kind[Object]]:
         config_maps = replace(CONFIG_MAPS, namespace=self.cluster.namespace, render_if=lambda one: one.metadata.name == CONFIG_NAME)
-        return [config_maps, CONDITIONED_NODES, SUBNETS, VPCS, PODS]
+        return [config_maps, CONDITIONED_NODES, SUBNETS, VPCS, PODS, SERVICE_CIDRS]
 
     @hookimpl
     def validate(self, obj: Object) -> Iterable[str]:

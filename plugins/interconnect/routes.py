@@ -9,6 +9,7 @@ from typing import NamedTuple
 from ovnloom.plugins.interconnect.model import VPCS, Peering, RemoteRoute, StaticRoute, Status
 from ovnloom.sdk import NODES, SUBNETS, ClusterConfig, Subnet, View, net
 from ovnloom.sdk.names import in_ovn
+from ovnloom.sdk.service_ranges import service_ranges
 
 # Reserved blocks (RFC 1112, RFC 6666), from which router ports get addresses that no packet has.
 RESERVED = (net.network("240.0.0.0/4"), net.network("100::/64"))
@@ -52,7 +53,8 @@ def is_advertised(subnet: Subnet, cluster: ClusterConfig) -> bool:
 def local_networks(view: View, cluster: ClusterConfig, status: Status) -> LocalNetworks:
     subnets = list(_subnet_blocks(view, cluster))
     transit = list(_transit_blocks(status))
-    in_use = [*transit, *_owned_blocks(cluster.service_cidr, "the Services")]
+    services = [LocalBlock(block, "the Services") for block in service_ranges(view, cluster)]
+    in_use = [*transit, *services]
     for node in view.list(NODES):
         in_use += _owned_blocks(",".join(node.internal_ips), f"node {node.metadata.name}")
     vpc = view.get(VPCS, cluster.router)

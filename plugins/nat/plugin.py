@@ -53,6 +53,7 @@ from ovnloom.sdk.forwarded import NODES_BY_DATAPATH, PEERED_VPCS, SUBNETS_BY_BAL
 from ovnloom.sdk.names import ANNOTATION
 from ovnloom.sdk.routes import ROUTED_VPCS
 from ovnloom.sdk.rules import problem_of
+from ovnloom.sdk.service_ranges import SERVICE_CIDRS
 from ovnloom.sdk.uplinks import VLANS
 
 EIP_V4_IP = ANNOTATION + "eip_v4_ip"  # a label of Kube-OVN, by which scripts select OvnEips and rules
@@ -76,6 +77,7 @@ class NatPlugin(Plugin):
         return [
             ROUTED_VPCS,
             PEERED_VPCS,
+            SERVICE_CIDRS,
             SUBNETS_BY_BALANCING,
             OVN_EIPS,
             *RULES,

@@ -28,6 +28,7 @@ from ovnloom.sdk import (
     tenants,
 )
 from ovnloom.sdk.names import pod_port, port_without_pod
+from ovnloom.sdk.service_ranges import service_ranges
 
 VM_VIP_TYPE, BALANCED_VIP_TYPE = "kube_host_vm_vip", "switch_lb_vip"
 
@@ -207,7 +208,7 @@ def _address_target(vpc: str, blocks: Sequence[str], fields: str, external: Subn
         if not overlapping:
             inward, wanted = routing_of(vpc, external, None, view, cluster).inward, net.block_of(text)
             routes = [route for route in inward if not route.by_source and route.block.overlaps(wanted)]
-            if is_cluster_ip := any(map(wanted.overlaps, net.networks(cluster.service_cidr))):
+            if is_cluster_ip := any(map(wanted.overlaps, service_ranges(view, cluster))):
                 routes = [route for route in routes if not route.is_egress]
             if not routes:
                 fix = "use an address in one of its Subnets, or add a static route to it"

@@ -65,6 +65,7 @@ from ovnloom.sdk import (
 from ovnloom.sdk.forwarded import PEERED_VPCS, SUBNETS_BY_BALANCING
 from ovnloom.sdk.names import ANNOTATION, LONGEST_LABEL, NO_ATTACHMENT, truncate_with_hash
 from ovnloom.sdk.routes import ROUTED_VPCS
+from ovnloom.sdk.service_ranges import SERVICE_CIDRS
 from ovnloom.sdk.uplinks import VLANS
 from ovnloom.sdk.workloads import DAEMON_SETS, DEPLOYMENTS
 
@@ -86,7 +87,7 @@ class NatGatewayPlugin(Plugin):
         pods = replace(PODS, indexes={**PODS.indexes, replicas.INDEX: replicas.gateway_of_pod})
         daemon_sets = replace(DAEMON_SETS, namespace=self.cluster.namespace)
         read = [NAMESPACES, CONDITIONED_NODES, NETWORK_ATTACHMENT_DEFINITIONS, workload.STATEFUL_SETS, DEPLOYMENTS, VLANS]
-        networks = [ROUTED_VPCS, PEERED_VPCS, SUBNETS_BY_BALANCING]
+        networks = [ROUTED_VPCS, PEERED_VPCS, SUBNETS_BY_BALANCING, SERVICE_CIDRS]
         return [*networks, config_maps, QOS_POLICIES, GATEWAYS, EIPS, *RULES.values(), *read, daemon_sets, pods, IPS]
 
     @hookimpl

@@ -31,6 +31,7 @@ from ovnloom.sdk import (
 )
 from ovnloom.sdk.forwarded import narrow_subnets
 from ovnloom.sdk.names import CONFIGURED_BY, in_ovn
+from ovnloom.sdk.service_ranges import service_ranges
 
 DEFAULT_ROUTES = {4: "0.0.0.0/0", 6: "::/0"}
 _PREFIXES = {kind.struct: word for word, kind in RULES.items()}
@@ -98,7 +99,7 @@ def _routes(gateway: Gateway, view: View, cluster: ClusterConfig) -> Iterator[Ro
     def into_vpc(block: net.Network, hop: str) -> Route:
         return Route(str(block), INTERNAL, hop, mtu=_route_mtu(block, mtus, vpc_blocks))
 
-    for block in (*net.networks(cluster.service_cidr), *vpc_blocks, *internal_blocks(gateway, view)):
+    for block in (*service_ranges(view, cluster), *vpc_blocks, *internal_blocks(gateway, view)):
         if block.version in routers and block.prefix and not _is_connected(gateway, block):
             yield into_vpc(block, routers[block.version])
     for route in gateway.spec.routes:

@@ -6,7 +6,7 @@ from collections.abc import Iterable, Iterator
 
 from ovnloom.plugins.node.local_dns import answer_routes
 from ovnloom.plugins.node.settings import FIRST_RETURN_PORT, NodeConfig, ordinary_ports
-from ovnloom.sdk import NODES, SUBNETS, Node, Plugin, View, hookimpl, readable, tenants
+from ovnloom.sdk import NODES, SUBNETS, Kind, Node, Object, Plugin, View, hookimpl, readable, tenants
 from ovnloom.sdk.names import ALLOCATED, CIDR, IP_ADDRESS, MAC_ADDRESS, TUNNEL_ADDRESSES, VENDOR, recorded_node_port
 from ovnloom.sdk.net import networks, with_prefix
 from ovnloom.sdk.node import (
@@ -23,6 +23,7 @@ from ovnloom.sdk.node import (
     Sysctl,
     drop_tunnel_packets,
 )
+from ovnloom.sdk.service_ranges import SERVICE_CIDRS, service_ranges
 
 # The first neighbour request to a gateway is lost if the flows are not installed yet; by default the kernel repeats it after a second.
 RETRANSMIT_MS = "100"
@@ -31,6 +32,10 @@ RETURNS = 150  # priority of the rules: after those that masquerade
 
 class NodeAgent(Plugin):
     name, config_class = "node", NodeConfig
+
+    @hookimpl
+    def node_kinds(self) -> Iterable[Kind[Object]]:
+        return [SERVICE_CIDRS]
 
     @hookimpl
     def node_state(self, node: Node, view: View) -> Iterable[HostState]:
@@ -48,16 +53,10 @@ class NodeAgent(Plugin):
         for block in networks(cidr):
             yield Route(str(block), NODE_LINK)
             yield from _settings(block.version)
-            yield from _returns(node, view.list(NODES), block.version, self.config.node_ports, self._services(block.version))
+            services = [str(one) for one in service_ranges(view, self.cluster) if one.version == block.version]
+            yield from _returns(node, view.list(NODES), block.version, self.config.node_ports, services)
         if self.config.local_dns:
             yield from answer_routes(self.config.local_dns, node, view.list(SUBNETS), self.cluster.router)
-
-    def _services(self, version: int) -> list[str]:
-        """The blocks of ClusterIPs of one address family."""
-        try:
-            return [str(block) for block in networks(self.cluster.service_cidr) if block.version == version]
-        except ValueError:
-            return []
 
 
 def _port(name: str, mac: str, addresses: str) -> Iterator[HostState]:

@@ -33,6 +33,7 @@ from ovnloom.sdk import (
 from ovnloom.sdk.names import CHASSIS, in_ovn
 from ovnloom.sdk.ovn import southbound_of_environment
 from ovnloom.sdk.replies import marked_requests
+from ovnloom.sdk.service_ranges import SERVICE_CIDRS, service_ranges
 
 TO_NODES_PRIORITY = reserve_priority("Logical_Router_Policy", 30000, "traffic to nodes")
 RETURN_PRIORITY = reserve_priority("Logical_Router_Policy", 30100, "answers to the node that a connection came by")
@@ -50,7 +51,7 @@ class NodePlugin(Plugin):
 
     @hookimpl
     def resource_kinds(self) -> Iterable[Kind[Object]]:
-        return [SUBNETS, NODES, IPS]
+        return [SUBNETS, NODES, IPS, SERVICE_CIDRS]
 
     @hookimpl
     def validate(self, obj: Object) -> Iterable[str]:
@@ -76,7 +77,7 @@ class NodePlugin(Plugin):
             if subnet and in_ovn(subnet.spec.provider) and subnet.spec.vpc in ("", self.cluster.router):
                 yield from local_dns.query_acls(self.config.local_dns, obj.metadata.name)
                 if subnet.on_router and obj.spec.enable_lb is False:
-                    yield from rows.service_policies(subnet, self.cluster.router, SERVICES_PRIORITY, self.cluster.service_cidr)
+                    yield from rows.service_policies(subnet, self.cluster.router, SERVICES_PRIORITY, service_ranges(view, self.cluster))
         if not isinstance(obj, Node):
             return
         name = obj.metadata.name

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from itertools import product
 
 from ovnloom.plugins.node.settings import FIRST_RETURN_PORT
@@ -31,7 +31,7 @@ from ovnloom.sdk.names import (
     distributed_blocks,
     node_addresses,
 )
-from ovnloom.sdk.net import networks
+from ovnloom.sdk.net import Network
 
 RETURN_CHAIN = "home"  # a chain of router policies: each sends traffic of a node's pods to that node
 
@@ -102,9 +102,9 @@ def return_policies(join: Subnet, router: str, returns: int, gateways: int, node
             yield _policy(router, {"priority": priority, "match": match, "action": "jump", "jump_chain": RETURN_CHAIN})
 
 
-def service_policies(subnet: Subnet, router: str, priority: int, service_cidr: str) -> Iterator[Row]:
+def service_policies(subnet: Subnet, router: str, priority: int, ranges: Iterable[Network]) -> Iterator[Row]:
     """For a Subnet whose switch has no load balancers: kube-proxy on the pod's node gets Services, whatever egress path the pod has."""
-    for block, services in product(subnet.blocks, networks(service_cidr)):
+    for block, services in product(subnet.blocks, ranges):
         if block.version == services.version:
             match = f"ip{block.version}.src == {block} && ip{block.version}.dst == {services}"
             yield _policy(router, {"priority": priority, "match": match, "action": "jump", "jump_chain": RETURN_CHAIN})

@@ -16,7 +16,7 @@ reads:  # it watches what it shows, and lists what the controller's plugins read
   - {apiGroups: [""], resources: [namespaces, nodes, pods, services], verbs: [get, list, watch]}
   - {apiGroups: [""], resources: [events], verbs: [list]}
   - {apiGroups: [discovery.k8s.io], resources: [endpointslices], verbs: [list, watch]}
-  - {apiGroups: [networking.k8s.io], resources: [networkpolicies], verbs: [get, list, watch]}
+  - {apiGroups: [networking.k8s.io], resources: [networkpolicies, servicecidrs], verbs: [get, list, watch]}
   - {apiGroups: [kubeovn.io], resources: ["*"], verbs: [get, list, watch]}
   - {apiGroups: [ovnloom.io, policy.networking.k8s.io, k8s.cni.cncf.io], resources: ["*"], verbs: [list]}
   - {apiGroups: [apps], resources: [deployments, statefulsets], verbs: [list]}

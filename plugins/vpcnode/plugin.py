@@ -9,6 +9,7 @@ from ovnloom.plugins.vpcnode.model import SERVICES, Service
 from ovnloom.plugins.vpcnode.settings import VpcNodeConfig
 from ovnloom.sdk import NODES, SUBNETS, Annotations, Contribution, Kind, Object, Plugin, Subnet, View, hookimpl, key_of, net
 from ovnloom.sdk.names import REACHED_THROUGH_NODE, in_ovn
+from ovnloom.sdk.service_ranges import SERVICE_CIDRS, service_ranges
 
 MAX_PREFIX_LENGTH = {4: 30, 6: 126}  # with a longer prefix, the network address is a host address
 
@@ -18,7 +19,7 @@ class VpcNodePlugin(Plugin):
 
     @hookimpl
     def resource_kinds(self) -> Iterable[Kind[Object]]:
-        return [SUBNETS, SERVICES, NODES]
+        return [SUBNETS, SERVICES, NODES, SERVICE_CIDRS]
 
     @hookimpl
     def desired_state(self, obj: Object, view: View) -> Iterable[Contribution]:
@@ -56,8 +57,9 @@ class VpcNodePlugin(Plugin):
         """What *subnet* overlaps among the addresses that nodes must reach themselves; empty if nothing."""
         if overlapping := view.overlapping_subnets(self.cluster.router, subnet.blocks):
             return f"Subnet {overlapping[0].metadata.name}"
-        if any(block.overlaps(service_block) for block in subnet.blocks for service_block in net.networks(self.cluster.service_cidr)):
-            return "the addresses of Services"
+        for services in service_ranges(view, self.cluster):
+            if any(map(services.overlaps, subnet.blocks)):
+                return "the addresses of Services"
         nodes_in_subnet = (node for node in view.list(NODES) if any(map(subnet.has_address, node.internal_ips)))
         return next((f"the address of node {node.metadata.name}" for node in nodes_in_subnet), "")
 

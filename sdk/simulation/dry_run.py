@@ -242,10 +242,10 @@ async def _listed(reflector: Reflector[Object], missing_ok: bool) -> bool:
             await reflector.refresh()
             return True
         except ApiError as error:
+            if reflector.can_do_without(error) or (error.not_found and missing_ok):
+                return False
             if error.status in (401, 403):
                 raise
-            if error.not_found and (reflector.optional or missing_ok):
-                return False
         failures += 1
         await asyncio.sleep(backoff.delay(failures, first=0.2, most=5.0))
 

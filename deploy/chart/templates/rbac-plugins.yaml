@@ -153,6 +153,14 @@ metadata:
   name: system:ovn:interconnect
 rules:
 - apiGroups:
+  - networking.k8s.io
+  resources:
+  - servicecidrs
+  verbs:
+  - get
+  - list
+  - watch
+- apiGroups:
   - ''
   resources:
   - nodes
@@ -315,6 +323,14 @@ metadata:
   name: system:ovn:nat
 rules:
 - apiGroups:
+  - networking.k8s.io
+  resources:
+  - servicecidrs
+  verbs:
+  - get
+  - list
+  - watch
+- apiGroups:
   - kubeovn.io
   resources:
   - ovn-eips
@@ -452,6 +468,14 @@ metadata:
   name: system:ovn:natgateway
 rules:
 - apiGroups:
+  - networking.k8s.io
+  resources:
+  - servicecidrs
+  verbs:
+  - get
+  - list
+  - watch
+- apiGroups:
   - kubeovn.io
   resources:
   - qos-policies
@@ -550,6 +574,14 @@ metadata:
   name: system:ovn:node
 rules:
 - apiGroups:
+  - networking.k8s.io
+  resources:
+  - servicecidrs
+  verbs:
+  - get
+  - list
+  - watch
+- apiGroups:
   - ''
   resources:
   - nodes
@@ -574,6 +606,13 @@ kind: ClusterRole
 metadata:
   name: system:kube-ovn-cni:node
 rules:
+- apiGroups:
+  - networking.k8s.io
+  resources:
+  - servicecidrs
+  verbs:
+  - list
+  - watch
 - apiGroups:
   - ''
   resources:
@@ -1067,6 +1106,14 @@ rules:
   - ''
   resources:
   - services
+  verbs:
+  - get
+  - list
+  - watch
+- apiGroups:
+  - networking.k8s.io
+  resources:
+  - servicecidrs
   verbs:
   - get
   - list

@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 from collections.abc import AsyncIterator, Awaitable, Callable
 from contextlib import asynccontextmanager, suppress
+from dataclasses import replace
 
 import msgspec
 import pytest
@@ -404,3 +405,24 @@ async def test_a_write_whose_right_ends_while_it_looks_for_a_connection_is_not_s
         written = await Writer(client, {}, lambda: next(right)).patch(PODS, A, {"metadata": {"annotations": {"a": "b"}}})
         assert not written.ok and not heard
         assert (await Writer(client, {}, lambda: True).patch(PODS, A, {})).ok and heard == ["PATCH"]
+
+
+@pytest.mark.parametrize("may_be_forbidden", [True, False])
+async def test_only_a_kind_that_may_be_forbidden_is_not_waited_for_until_its_right_comes(may_be_forbidden: bool) -> None:
+    granted = asyncio.Event()
+
+    async def handler(request: web.Request) -> web.StreamResponse:
+        if not granted.is_set():
+            return web.json_response({"kind": "Status", "reason": "Forbidden", "code": 403}, status=403)
+        return await stream(request) if "watch" in request.query else pods(5, "a")
+
+    cache = Cache(replace(PODS, optional=True, may_be_forbidden=may_be_forbidden))
+    async with serving(handler) as client:
+        reflector = Reflector(client, cache, pause=lambda failures: 0.01)
+        synced = asyncio.create_task(reflector.synced())
+        async with running(reflector):
+            await until(lambda: client.requests[LIST] > 2)
+            assert synced.done() is may_be_forbidden
+            granted.set()
+            await until(lambda: len(cache))
+            await synced

@@ -39,6 +39,7 @@ from tests.plugins.natgateway.objects import (
     state,
     written,
 )
+from tests.plugins.node.test_service_ranges import service_cidr
 from tests.plugins.vpc.objects import gateway as numbered_node
 from tests.plugins.vpc.objects import manifest, physical, switch_pod
 
@@ -88,6 +89,12 @@ def test_routes_lead_to_the_vpc_and_outside() -> None:
         },
     }
     assert routes(cluster, table=1000)["10.0.2.0/24"] == "net1 198.51.100.1", "for replies to what came from outside"
+
+
+def test_each_range_of_services_is_routed_into_the_vpc() -> None:
+    cluster = serving()
+    cluster.apply(service_cidr())
+    assert routes(cluster).items() >= {"10.208.9.0/24": "eth0 10.0.1.1", "fd00:208::/112": "eth0 fd00:1::1"}.items()
 
 
 def test_routes_into_a_subnet_have_its_mtu() -> None:
