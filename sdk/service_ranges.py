@@ -8,12 +8,15 @@ import msgspec
 
 from ovnloom.core.base import net
 from ovnloom.core.config import ClusterConfig
+from ovnloom.core.desired.values import MapEntries
 from ovnloom.core.kube.resource import Fields, Kind, Object
+from ovnloom.core.ovn.keys import RowKey
 from ovnloom.core.reading.view import View
 
-__all__ = ["SERVICE_CIDRS", "service_ranges"]
+__all__ = ["SERVICE_CIDRS", "outside_blocks", "outside_note", "service_ranges"]
 
 _OF_API_SERVER = "kubernetes"  # the ServiceCIDR with its ``--service-cluster-ip-range``
+_OUTSIDE = "ovnloom-outside:"  # begins keys in ``external_ids`` of the nodes' switch
 
 
 class ServiceCidrSpec(Fields):
@@ -55,6 +58,17 @@ def service_ranges(view: View, cluster: ClusterConfig) -> list[net.Network]:
         if not widest or not widest[-1].covers(block):
             widest.append(block)
     return widest
+
+
+def outside_note(block: net.Network, cluster: ClusterConfig) -> MapEntries:
+    """Notes that hosts outside have addresses in *block*, although it overlaps a range. Packets for it may leave the cluster."""
+    return MapEntries(RowKey("Logical_Switch", cluster.node_switch), "external_ids", {f"{_OUTSIDE}{block}": "true"})
+
+
+def outside_blocks(view: View, cluster: ClusterConfig) -> list[net.Network]:
+    """Returns the blocks that have an ``outside_note``. Only for the controller."""
+    keys = view.map_entries(RowKey("Logical_Switch", cluster.node_switch), "external_ids")
+    return [net.network(key.removeprefix(_OUTSIDE)) for key in keys if key.startswith(_OUTSIDE)]
 
 
 def _blocks(text: str) -> list[net.Network]:

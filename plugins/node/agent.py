@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Iterator
 
+from ovnloom.plugins.node import cluster_ips
 from ovnloom.plugins.node.local_dns import answer_routes
 from ovnloom.plugins.node.settings import FIRST_RETURN_PORT, NodeConfig, ordinary_ports
 from ovnloom.sdk import NODES, SUBNETS, Kind, Node, Object, Plugin, View, hookimpl, readable, tenants
@@ -55,6 +56,7 @@ class NodeAgent(Plugin):
             yield from _settings(block.version)
             services = [str(one) for one in service_ranges(view, self.cluster) if one.version == block.version]
             yield from _returns(node, view.list(NODES), block.version, self.config.node_ports, services)
+            yield from cluster_ips.drop_untranslated(block.version, self.config.outside_blocks, view, self.cluster)
         if self.config.local_dns:
             yield from answer_routes(self.config.local_dns, node, view.list(SUBNETS), self.cluster.router)
 

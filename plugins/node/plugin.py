@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Mapping, Sequence
 
-from ovnloom.plugins.node import addresses, local_dns, rows
+from ovnloom.plugins.node import addresses, cluster_ips, local_dns, rows
 from ovnloom.plugins.node.chassis import ChassisCleanup
 from ovnloom.plugins.node.fields import FIELDS
 from ovnloom.plugins.node.settings import NodeConfig
@@ -27,13 +27,14 @@ from ovnloom.sdk import (
     Worker,
     hookimpl,
     ip_object,
+    net,
     readable,
     reserve_priority,
 )
 from ovnloom.sdk.names import CHASSIS, in_ovn
 from ovnloom.sdk.ovn import southbound_of_environment
 from ovnloom.sdk.replies import marked_requests
-from ovnloom.sdk.service_ranges import SERVICE_CIDRS, service_ranges
+from ovnloom.sdk.service_ranges import SERVICE_CIDRS, outside_note, service_ranges
 
 TO_NODES_PRIORITY = reserve_priority("Logical_Router_Policy", 30000, "traffic to nodes")
 RETURN_PRIORITY = reserve_priority("Logical_Router_Policy", 30100, "answers to the node that a connection came by")
@@ -69,6 +70,8 @@ class NodePlugin(Plugin):
         if isinstance(obj, Cluster):
             yield self._join_subnet()
             yield from rows.address_sets()
+            for block in self.config.outside_blocks:
+                yield outside_note(net.network(block), self.cluster)
         if isinstance(obj, Subnet) and obj.metadata.name == self.cluster.node_switch and obj.spec.cidr_block:
             yield from rows.return_policies(obj, self.cluster.router, RETURN_PRIORITY, EGRESS_PRIORITY, self.config.node_ports)
             yield from local_dns.router_policies(self.config.local_dns, self.cluster.router)
@@ -85,6 +88,7 @@ class NodePlugin(Plugin):
         yield from rows.address_sets_of_pods(group)
         if self.config.port_groups or view.map_entries(RowKey("Port_Group", group), "external_ids"):
             yield rows.group_of_pods(name, group)
+        yield from cluster_ips.notes(obj, view, self.cluster)
         lease = view.lease(view.node_port(obj))
         subnet = view.applied_subnet(self.cluster.node_switch)
         if lease and subnet:

@@ -6,7 +6,7 @@ from ipaddress import ip_address
 
 from pydantic import Field, field_validator
 
-from ovnloom.sdk import Settings
+from ovnloom.sdk import Settings, net
 
 # Linux uses no source port from 61440 on by itself. A connection from another node to a NodePort here keeps that node's address and gets
 # such a source port. So the pod's replies, which must come back through this node, can be told from other traffic to that node.
@@ -19,6 +19,7 @@ class NodeConfig(Settings):
 
     *local_dns* are the addresses of a DNS cache that runs on every node. *some_excluded*: not all nodes run an agent.
     *port_groups*: each node has its port group, even if no row of ours uses it.
+    *outside_blocks* are within the ranges of Services, but belong to hosts outside the cluster.
     """
 
     cidr: str = "100.64.0.0/16"
@@ -27,6 +28,12 @@ class NodeConfig(Settings):
     local_dns: tuple[str, ...] = ()
     some_excluded: bool = False
     port_groups: bool = False
+    outside_blocks: tuple[str, ...] = ()
+
+    @field_validator("outside_blocks")
+    @classmethod
+    def _are_blocks(cls, texts: tuple[str, ...]) -> tuple[str, ...]:
+        return tuple(str(net.network(text)) for text in texts)
 
     @field_validator("local_dns")
     @classmethod

@@ -5,7 +5,19 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import replace
 
-from ovnloom.plugins.vpc import bfd, default_gateway, explain, external, model, peerings, ports, rows, shared_vlans, source_routes
+from ovnloom.plugins.vpc import (
+    bfd,
+    cluster_ips,
+    default_gateway,
+    explain,
+    external,
+    model,
+    peerings,
+    ports,
+    rows,
+    shared_vlans,
+    source_routes,
+)
 from ovnloom.plugins.vpc.external import ExternalPort
 from ovnloom.plugins.vpc.fields import FIELDS
 from ovnloom.plugins.vpc.ineffective import ineffective_fields, one_way_reroutes, overruled_drops
@@ -41,6 +53,7 @@ from ovnloom.sdk import (
 from ovnloom.sdk.forwarded import PEERED_VPCS, SUBNETS_BY_BALANCING
 from ovnloom.sdk.names import in_ovn
 from ovnloom.sdk.replies import return_paths
+from ovnloom.sdk.service_ranges import SERVICE_CIDRS
 from ovnloom.sdk.uplinks import SWITCH_PODS, VLANS
 
 UNMANAGED = f"the label {model.UNMANAGED_ROUTER_LABEL} leaves it to another program; remove the label to let ovnloom manage it"
@@ -62,7 +75,19 @@ class VpcPlugin(Plugin):
         eip_indexes = {"gateway": lambda eip: [eip.spec.external_subnet or self.cluster.external_subnet] if eip.spec.type == "lsp" else []}
         nodes = replace(CONDITIONED_NODES, indexes={**CONDITIONED_NODES.indexes, **node_indexes})
         eips = replace(OVN_EIPS, indexes=eip_indexes)
-        return [vpcs, PEERED_VPCS, SUBNETS_BY_BALANCING, config_maps, VLANS, PROVIDER_NETWORKS, eips, nodes, IPS, SWITCH_PODS]
+        return [
+            vpcs,
+            PEERED_VPCS,
+            SUBNETS_BY_BALANCING,
+            config_maps,
+            VLANS,
+            PROVIDER_NETWORKS,
+            eips,
+            nodes,
+            IPS,
+            SWITCH_PODS,
+            SERVICE_CIDRS,
+        ]
 
     @hookimpl
     def validate(self, obj: Object, view: View) -> Iterable[str]:
@@ -185,6 +210,7 @@ class VpcPlugin(Plugin):
         without_default_route = routing.without_default_route(external.families_of_errors(external_ports, view))
         yield from rows.dead_ends(name, without_default_route, _router_addresses(vpc, routed))
         yield from rows.policies(vpc, source_routes.CHAIN if routing.hiding else "")
+        yield from cluster_ips.rows(vpc, routed, networks, view, self.cluster)
 
         reroute_hops = _reroute_hops(vpc)
         source_route_hops = [route.next_hop for route in routing.hiding]

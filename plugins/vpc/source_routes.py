@@ -67,13 +67,13 @@ class Routing:
             starts, other_tables = [block.first for block in blocks], _outside_table(table, family, subnets)
             for block, routes in by_block.items():
                 within = blocks[bisect_left(starts, block.first) : bisect_right(starts, block.last)]
-                if sources := list(_without(block, [*(other for other in within if other.prefix > block.prefix), *other_tables])):
+                if sources := list(without(block, [*(other for other in within if other.prefix > block.prefix), *other_tables])):
                     all_sources += sources
-                    yield _policy(router, BY_SOURCE, f"{ip}.src == {_set(sources)}", {"chain": CHAIN, **_reroute(routes)})
+                    yield _policy(router, BY_SOURCE, f"{ip}.src == {set_literal(sources)}", {"chain": CHAIN, **_reroute(routes)})
             if all_sources:
                 routed = (route.block for route in self._by_destination if route.table == table and route.block.prefix)
-                known = _set(block for block in (*self._networks, *routed) if block.version == family)
-                from_sources = f"{ip}.src == {_set(all_sources)}"
+                known = set_literal(block for block in (*self._networks, *routed) if block.version == family)
+                from_sources = f"{ip}.src == {set_literal(all_sources)}"
                 yield _policy(router, TO_CHAIN, from_sources, {"action": "jump", "jump_chain": CHAIN})
                 yield _policy(router, TO_CHAIN, f"{from_sources} && {ip}.dst == {known}", {"chain": CHAIN, "action": "allow"})
 
@@ -82,18 +82,18 @@ def _outside_table(table: str, family: int, subnets: Sequence[Subnet]) -> list[n
     """The sources whose packets do not use *table*. The main table is that of everything but Subnets with another."""
     if table:
         users = [block for subnet in subnets if subnet.spec.route_table == table for block in subnet.blocks]
-        return list(_without(net.network("0.0.0.0/0" if family == 4 else "::/0"), users))
+        return list(without(net.network("0.0.0.0/0" if family == 4 else "::/0"), users))
     return [block for subnet in subnets if subnet.spec.route_table for block in subnet.blocks]
 
 
-def _without(block: net.Network, holes: Sequence[net.Network]) -> Iterator[net.Network]:
+def without(block: net.Network, holes: Sequence[net.Network]) -> Iterator[net.Network]:
     """The largest blocks that make up *block* without *holes*."""
     holes = [hole for hole in holes if hole.overlaps(block)]
     if not holes:
         yield block
     elif not any(hole.covers(block) for hole in holes):
         for address in (block.first, block.last):
-            yield from _without(net.network(f"{net.text(block.version, address)}/{block.prefix + 1}"), holes)
+            yield from without(net.network(f"{net.text(block.version, address)}/{block.prefix + 1}"), holes)
 
 
 def _reroute(routes: Sequence[Route]) -> dict[str, Value]:
@@ -101,7 +101,7 @@ def _reroute(routes: Sequence[Route]) -> dict[str, Value]:
     return {"action": "reroute", "nexthops": frozenset(route.next_hop for route in routes), "bfd_sessions": sessions}
 
 
-def _set(blocks: Iterable[net.Network]) -> str:
+def set_literal(blocks: Iterable[net.Network]) -> str:
     return "{" + ", ".join(map(str, sorted(set(blocks)))) + "}"
 
 

@@ -58,6 +58,10 @@ def _firewall_rules(services: list[net.Address]) -> Iterator[HostState]:
         drop_others = f"{new_from_pods} ct original {family} daddr != @{allowed_set} drop"
         for chain in ("input", "forward"):
             yield NftRule(chain, FILTER_PRIORITY, drop_others)
+        # what kube-proxy has not translated, such as a wrong port, would leave by the node's default route
+        untranslated = f'iifname "{DEVICE_PATTERN}" {family} daddr @{allowed_set} drop'
+        yield NftRule("early", FILTER_PRIORITY, untranslated)
+        yield NftRule("forward", FILTER_PRIORITY, f"ct state invalid {untranslated}")
     # only the node may connect to these pods
     yield NftRule("forward", FILTER_PRIORITY, f'oifname "{DEVICE_PATTERN}" ct state {{ new, invalid }} drop')
     yield NftRule("postrouting", MASQUERADE_PRIORITY, f'iifname "{DEVICE_PATTERN}" masquerade')

@@ -19,6 +19,7 @@ from ovnloom.core.ovn.session import Session
 from ovnloom.core.plugin_host.plugins import Plugin
 from ovnloom.sdk.internal.kernel import netns
 from ovnloom.sdk.names import POD_MTU
+from ovnloom.sdk.service_ranges import SERVICE_CIDRS
 from ovnloom.sdk.simulation.dry_run import plain
 from ovnloom.sdk.testing import node
 from tests.agent.conftest import Bed
@@ -67,6 +68,8 @@ class LiveCluster:
                 document = plain(held)
                 document["metadata"]["resourceVersion"] = str(next(_versions))
                 cache.upsert(msgspec.json.decode(msgspec.json.encode(document), type=cache.kind.struct))  # type: ignore[arg-type]
+        ranges = world.caches[SERVICE_CIDRS.resource].all()
+        agent.caches[SERVICE_CIDRS.resource].replace(ranges, next(_versions))
 
     async def settled(self) -> None:
         """Returns when the agent, ovn-controller and the datapath have followed all changes."""
