@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator, Mapping
 from hashlib import sha256
 
-from ovnloom.plugins.acl import matches, rows
+from ovnloom.plugins.acl import matches, node_services, rows
 from ovnloom.plugins.acl.admin import (
     ACTIONS,
     KINDS,
@@ -39,17 +39,18 @@ def group_name(kind: type[AdminPolicy], name: str) -> str:
     return rows.digested(name if name[0].isalpha() else f"{kind.word}{name}", f"{kind.word}/{name}")
 
 
-def policy_rows(policy: AdminPolicy, view: View) -> Iterator[Contribution]:
+def policy_rows(policy: AdminPolicy, view: View, join: str) -> Iterator[Contribution]:
+    """Yields the rows of a valid *policy*. *join* is the name of the nodes' Subnet."""
     selectors = policy.spec.subject.selectors
     if selectors is None:
         return
     groups = view.port_group_by_vpc(namespaces=selectors[0], pods=selectors[1], name=group_name(type(policy), policy.metadata.name))
     for vpc, name in groups.items():
         yield MapEntries(RowKey("Port_Group", name), "external_ids", {policy.word: policy.metadata.name})
-        yield from _acls(policy, name, vpc, view)
+        yield from _acls(policy, name, vpc, view, join)
 
 
-def _acls(policy: AdminPolicy, name: str, vpc: str, view: View) -> Iterator[Contribution]:
+def _acls(policy: AdminPolicy, name: str, vpc: str, view: View, join: str) -> Iterator[Contribution]:
     """The ACLs of the port group *name*, which has those of the policy's pods that are in *vpc*; see ``view.port_group_by_vpc``."""
     logged_actions = words(policy.metadata.annotations.get(LOG_ACTIONS, ""))
     tier = BASELINE_TIER if policy.baseline else ADMIN_TIER
@@ -58,13 +59,16 @@ def _acls(policy: AdminPolicy, name: str, vpc: str, view: View) -> Iterator[Cont
     stateful = False
     for which, rules in (("ingress", policy.spec.ingress), ("egress", policy.spec.egress)):
         direction = DIRECTIONS[which]
+        vips = list(node_services.decided_by_admin(rules, view, join)) if which == "egress" else []
         for index, rule in enumerate(rules):
             action = ACTIONS[rule.action]
             stateful |= action == "allow-related"
             members = matches.no_members()
             yield from _members(policy, name, f"{which}.{index}", rule, view, members, vpc)
             others = _others(rule, view, vpc) if action == "drop" else matches.no_members()
-            for family, match in _rule(direction, rule, (members, others), view, vpc):
+            rule_matches = list(_rule(direction, rule, (members, others), view, vpc))
+            rule_matches += [(vip.family, vip.match) for deciding, vip in vips if deciding == index]
+            for family, match in rule_matches:
                 label = f"{policy.word}/{policy.metadata.name}/{which}/{rows.in_log(family, index)}"
                 full = f"{direction.side} == @{name} && {match}"
                 priority = first_priority - min(index, policy.step - 1)

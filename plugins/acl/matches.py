@@ -6,6 +6,7 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any
 
+from ovnloom.plugins.acl.join import nodes_named_by
 from ovnloom.plugins.acl.model import PROTOCOLS, Peer, Port
 from ovnloom.sdk import View
 from ovnloom.sdk.net import LINK_LOCAL, Network
@@ -33,12 +34,12 @@ DIRECTIONS = {
 
 
 def peers(
-    direction: Direction, namespace: str, rule_peers: Iterable[Peer], view: View, vpc: str, networks: Sequence[str]
+    direction: Direction, namespace: str, rule_peers: Iterable[Peer], view: View, vpc: str, networks: Sequence[str], join: str
 ) -> Iterator[tuple[str, str]]:
     """(family, match) for the peers of a rule: one for the sets and whole blocks of each family, one for each block with exceptions.
 
     *vpc* is that of the policy's pods, see ``view.port_group_by_vpc``; *networks* are those that the policy is for. A peer that cannot be
-    read is left out (``validate.py`` tells the author).
+    read is left out (``validate.py`` tells the author). *join* is the name of the nodes' Subnet.
     """
     members = no_members()
     for peer in rule_peers:
@@ -50,6 +51,8 @@ def peers(
             family = f"ip{network.version}"
             if any(exception.covers(network) for exception in exceptions):
                 continue
+            if direction.name == "ingress" and not vpc:  # an overlapping Vpc may have that block itself
+                members[family] += nodes_named_by(network, exceptions, join, view)
             if exceptions and network.prefix < LINK_LOCAL.prefix and network.covers(LINK_LOCAL):
                 exceptions.append(LINK_LOCAL)  # else an excepted pod could get in with its link-local address
             if exceptions:

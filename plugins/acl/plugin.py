@@ -74,7 +74,7 @@ class AclPlugin(Plugin):
     def resource_kinds(self) -> Iterable[Kind[Object]]:
         return [
             NAMESPACES,
-            *node_services.kinds(self.cluster),
+            *node_services.kinds(),
             PODS,
             NODES,
             NETWORK_POLICIES,
@@ -98,7 +98,8 @@ class AclPlugin(Plugin):
                 if errors and view.has_good_state(key_of(KINDS[type(obj)], obj)):
                     policy = replace(obj, spec=replace(obj.spec, ingress=[], egress=[])) if large else obj
                     if not any(too_large(policy)):
-                        request_sets(admin_rows.policy_rows(safe_part(policy), view))  # those of its last good state
+                        # those of its last good state
+                        request_sets(admin_rows.policy_rows(safe_part(policy), view, self.cluster.node_switch))
                     yield from errors
                 else:
                     yield from large
@@ -133,7 +134,7 @@ class AclPlugin(Plugin):
                 errors = list(admin_problems(obj))
                 for message in errors:
                     view.warn(message, in_part=True)
-                yield from admin_rows.policy_rows(safe_part(obj) if errors else obj, view)
+                yield from admin_rows.policy_rows(safe_part(obj) if errors else obj, view, self.cluster.node_switch)
             case Node() if any(view.exists(kind) for kind in self._enforced_kinds):
                 yield from own_node.node_rows(obj, view)
             case Subnet():
@@ -142,7 +143,7 @@ class AclPlugin(Plugin):
                 errors = list(security_group.problems(obj))
                 for message in errors:
                     view.warn(message, in_part=True)
-                yield from security_group.group_rows(security_group.without_rules(obj) if errors else obj, view)
+                yield from security_group.group_rows(security_group.without_rules(obj) if errors else obj, view, self.cluster.node_switch)
             case DNSNameResolver():
                 yield from admin_rows.resolver_rows(obj)
             case Pod() if not _NAMES_GROUPS.isdisjoint(obj.metadata.annotations) or view.exists(SECURITY_GROUPS):
@@ -256,7 +257,7 @@ class AclPlugin(Plugin):
     def _policy_rows(self, policy: NetworkPolicy, view: View) -> Iterable[Contribution]:
         lax = policy.lax(self.config.enforcement == "lax")
         rate = min(policy.log_rate, self.config.log_rate)
-        return rows.policy_rows(policy, view, rate, lax=lax)
+        return rows.policy_rows(policy, view, rate, self.cluster.node_switch, lax=lax)
 
     def _selecting(self, pod: Pod, view: View) -> Iterable[str]:
         for kind in self._enforced_kinds:

@@ -51,17 +51,20 @@ def digested(name: str, whole: str) -> str:
     return f"{group(name)}.{sha256(whole.encode()).hexdigest()[:8]}"
 
 
-def policy_rows(policy: NetworkPolicy, view: View, log_rate: int, *, lax: bool) -> Iterator[Contribution]:
-    """*lax*: only TCP, UDP and SCTP are isolated, and DHCP is not. *log_rate*: lines per second of a meter of its own; 0: it has none."""
+def policy_rows(policy: NetworkPolicy, view: View, log_rate: int, join: str, *, lax: bool) -> Iterator[Contribution]:
+    """*lax*: only TCP, UDP and SCTP are isolated, and DHCP is not. *log_rate*: lines per second of a meter of its own; 0: it has none.
+
+    *join* is the name of the nodes' Subnet.
+    """
     meta = policy.metadata
     selector = {} if unreadable(policy.spec.pod_selector) else policy.spec.pod_selector  # better to isolate too many pods than too few
     groups = view.port_group_by_vpc(namespace=meta.namespace, pods=selector, name=group_name(policy, view), networks=policy.networks)
     for vpc, name in groups.items():
         yield MapEntries(RowKey("Port_Group", name), "external_ids", {"np": f"{meta.namespace}/{meta.name}"})
-        yield from _acls(policy, name, vpc, view, log_rate, lax=lax)
+        yield from _acls(policy, name, vpc, view, log_rate, join, lax=lax)
 
 
-def _acls(policy: NetworkPolicy, name: str, vpc: str, view: View, log_rate: int, *, lax: bool) -> Iterator[Contribution]:
+def _acls(policy: NetworkPolicy, name: str, vpc: str, view: View, log_rate: int, join: str, *, lax: bool) -> Iterator[Contribution]:
     """The ACLs of the port group *name*, which has those of the policy's pods that are in *vpc*; see ``view.port_group_by_vpc``."""
     meta, stateful = policy.metadata, False
     for which, rules in policy.directions():
@@ -77,8 +80,10 @@ def _acls(policy: NetworkPolicy, name: str, vpc: str, view: View, log_rate: int,
             yield acl(name, direction, TIER, ALLOWED_PRIORITY, f"{side} && {match}", "allow-related", "", log)
         allowed: dict[str, str] = {}  # match -> where the first rule with it stands
         for index, rule in enumerate(rules):
-            for family, match in _rule(direction, policy, rule, view, vpc):
+            for family, match in _rule(direction, policy, rule, view, vpc, join):
                 allowed.setdefault(match, in_log(family, index))
+        for index, vip in node_services.allowed_by_address(rules, view, join) if direction is not INGRESS else ():
+            allowed.setdefault(vip.match, in_log(vip.family, index))
         for match, place in allowed.items():
             label = f"np/{meta.name}.{meta.namespace}/{which}/{place}"
             yield acl(name, direction, TIER, ALLOWED_PRIORITY, f"{side} && {match}", "allow-related", label, log)
@@ -103,7 +108,7 @@ def from_itself() -> Iterator[str]:
     yield HAIRPINNED
 
 
-def _rule(direction: Direction, policy: NetworkPolicy, rule: Rule, view: View, vpc: str) -> Iterator[tuple[str, str]]:
+def _rule(direction: Direction, policy: NetworkPolicy, rule: Rule, view: View, vpc: str, join: str) -> Iterator[tuple[str, str]]:
     """The family, ``ip`` for both, and the match."""
     ports = matches.ports(rule.ports, view, vpc, policy.networks)
     if not rule.peers:
@@ -112,13 +117,13 @@ def _rule(direction: Direction, policy: NetworkPolicy, rule: Rule, view: View, v
         else:
             yield from ((family, f"{family} && ({match})") for family, match in ports.items())
         return
-    for family, peer in matches.peers(direction, policy.metadata.namespace, rule.peers, view, vpc, policy.networks):
+    for family, peer in matches.peers(direction, policy.metadata.namespace, rule.peers, view, vpc, policy.networks, join):
         if ports is None:
             yield family, peer
         elif family in ports:
             yield family, f"{peer} && ({ports[family]})"
     if direction is not INGRESS:
-        yield from node_services.matches(policy.metadata.namespace, rule, view)
+        yield from node_services.matches(policy.metadata.namespace, rule, view, join)
 
 
 def acl(

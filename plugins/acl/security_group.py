@@ -10,6 +10,7 @@ from typing import Annotated
 import msgspec
 from msgspec.structs import replace
 
+from ovnloom.plugins.acl.join import nodes_named_by
 from ovnloom.plugins.acl.matches import DIRECTIONS, FAMILIES, Direction, others_within
 from ovnloom.plugins.acl.model import words
 from ovnloom.plugins.acl.rows import HAIRPINNED, INGRESS, acl, digested
@@ -211,13 +212,13 @@ def _block(text: str) -> net.Network | None:
         return None
 
 
-def group_rows(found: SecurityGroup, view: View) -> Iterator[Row]:
+def group_rows(found: SecurityGroup, view: View, join: str) -> Iterator[Row]:
     """Pods of two Vpcs may have the same address, and a rule for a group means its members in the Vpc of the pod."""
     for vpc, name in parts(group_name(found.metadata.name), view).items():
-        yield from _part_rows(found, name, vpc, view)
+        yield from _part_rows(found, name, vpc, view, join)
 
 
-def _part_rows(found: SecurityGroup, name: str, vpc: str, view: View) -> Iterator[Row]:
+def _part_rows(found: SecurityGroup, name: str, vpc: str, view: View, join: str) -> Iterator[Row]:
     title, tier = found.metadata.name, FIRST_TIER + found.spec.tier
     yield Row("Port_Group", {"name": name, "external_ids": {"type": "security_group", "sg": title}}, pods_only=True)
     for addresses in (set_of(name, suffix) for set_of in (_associated, _others) for _, suffix, _ in FAMILIES):
@@ -240,7 +241,10 @@ def _part_rows(found: SecurityGroup, name: str, vpc: str, view: View) -> Iterato
             if remote is None:  # it has no members there
                 continue
             action = "allow-related" if rule.action == "allow" else rule.action
-            for match in _matches(direction, rule, remote, vpc, view if action == "drop" else None):
+            matches = list(_matches(direction, rule, remote, vpc, view if action == "drop" else None))
+            if direction is INGRESS and rule.action == "allow" and not remote and not vpc:
+                matches += _from_nodes(rule, join, view)
+            for match in matches:
                 yield _acl(
                     name,
                     direction,
@@ -265,6 +269,15 @@ def _matches(direction: Direction, rule: Rule, remote_group: str, vpc: str, view
     for remote in remotes:
         for local in _addresses(rule.local_address, vpc, view) if rule.local_address else [""]:
             yield _match(direction, rule, remote, local)
+
+
+def _from_nodes(rule: Rule, join: str, view: View) -> Iterator[str]:
+    """Yields a match for the nodes that an ingress *rule* names by their addresses in the Subnet *join*."""
+    block = _block(rule.remote_address)
+    nodes = nodes_named_by(block, (), join, view) if block else []
+    if nodes:
+        local = _addresses(rule.local_address, "", None)[0] if rule.local_address else ""
+        yield _match(INGRESS, rule, f"{{{', '.join(nodes)}}}", local)
 
 
 def _match(direction: Direction, rule: Rule, remote: str, local: str) -> str:

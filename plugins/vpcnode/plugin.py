@@ -3,15 +3,32 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator
+from dataclasses import replace
 
 from ovnloom.plugins.vpcnode import rows
 from ovnloom.plugins.vpcnode.model import SERVICES, Service
 from ovnloom.plugins.vpcnode.settings import VpcNodeConfig
-from ovnloom.sdk import NODES, SUBNETS, Annotations, Contribution, Kind, Object, Plugin, Subnet, View, hookimpl, key_of, net
+from ovnloom.sdk import (
+    NODES,
+    SUBNETS,
+    Annotations,
+    Contribution,
+    Kind,
+    MapEntries,
+    Object,
+    Plugin,
+    RowKey,
+    Subnet,
+    View,
+    hookimpl,
+    key_of,
+    net,
+)
 from ovnloom.sdk.names import REACHED_THROUGH_NODE, in_ovn
 from ovnloom.sdk.service_ranges import SERVICE_CIDRS, service_ranges
 
 MAX_PREFIX_LENGTH = {4: 30, 6: 126}  # with a longer prefix, the network address is a host address
+SERVED = "served by nodes"  # an index of Subnets
 
 
 class VpcNodePlugin(Plugin):
@@ -19,10 +36,13 @@ class VpcNodePlugin(Plugin):
 
     @hookimpl
     def resource_kinds(self) -> Iterable[Kind[Object]]:
-        return [SUBNETS, SERVICES, NODES, SERVICE_CIDRS]
+        subnets = replace(SUBNETS, indexes={**SUBNETS.indexes, SERVED: lambda subnet: ["true"] if self._serves(subnet) else []})
+        return [subnets, SERVICES, NODES, SERVICE_CIDRS]
 
     @hookimpl
     def desired_state(self, obj: Object, view: View) -> Iterable[Contribution]:
+        if isinstance(obj, Service):
+            yield from self._note(obj, view)
         if not isinstance(obj, Subnet) or not (subnet := view.applied_subnet(obj.metadata.name)):
             return
         served, conflict = self._serves(subnet), ""
@@ -53,6 +73,16 @@ class VpcNodePlugin(Plugin):
                 if _service(name, view) is None:
                     yield f"there is no Service {name} for its pods; plugins.vpcnode.services in the configuration lists the Services"
 
+    def _note(self, service: Service, view: View) -> Iterator[MapEntries]:
+        """Tells the plugin acl the addresses of *service*, if Pods reach it through their node."""
+        meta = service.metadata
+        if (meta.namespace, meta.name) not in map(_namespace_and_name, self.config.services):
+            return
+        addresses = [address for address in service.spec.cluster_ips if net.is_address(address)]
+        if addresses and any(view.scan(SUBNETS, SERVED, "true")):
+            entries = {f"{REACHED_THROUGH_NODE}:{address}": "true" for address in addresses}
+            yield MapEntries(RowKey("Logical_Switch", self.cluster.node_switch), "external_ids", entries)
+
     def _conflict_on_nodes(self, subnet: Subnet, view: View) -> str:
         """What *subnet* overlaps among the addresses that nodes must reach themselves; empty if nothing."""
         if overlapping := view.overlapping_subnets(self.cluster.router, subnet.blocks):
@@ -77,6 +107,11 @@ class VpcNodePlugin(Plugin):
 
 
 def _service(name: str, view: View) -> Service | None:
-    """*name* is ``namespace/name``, as in the configuration."""
-    namespace, _, service = name.rpartition("/")
-    return view.get(SERVICES, service, namespace or "default")
+    namespace, service = _namespace_and_name(name)
+    return view.get(SERVICES, service, namespace)
+
+
+def _namespace_and_name(text: str) -> tuple[str, str]:
+    """Splits ``namespace/name``, as the configuration has it."""
+    namespace, _, name = text.rpartition("/")
+    return namespace or "default", name

@@ -6,7 +6,8 @@ from collections.abc import Iterable, Iterator
 from contextlib import contextmanager
 from typing import Any
 
-from ovnloom.cli.trace.walk import Packet
+from ovnloom.cli.trace.network import LogicalNetwork
+from ovnloom.cli.trace.walk import Packet, deciding_rule, verdict_of
 from ovnloom.core.base.net import address
 from ovnloom.core.engine.batch import Batch
 from ovnloom.core.kube.names import CHASSIS
@@ -56,6 +57,14 @@ def subnet(name: str = "blue", **spec: Any) -> dict[str, Any]:
 
 def packet(src: str, dst: str, protocol: str, port: int, inport: str = "", outport: str = "") -> Packet:
     return Packet(address(src), address(dst), protocol, port, inport=inport, outport=outport)
+
+
+def passes(world: FakeCluster, switch: str, sent: Packet) -> bool:
+    """Returns whether the ACLs of *switch* let *sent* out of its ``inport``, or else into its ``outport``."""
+    network = LogicalNetwork(world.engine.store)
+    direction, stages = ("to-lport", (False,)) if sent.outport else ("from-lport", (False, True))
+    rules = [deciding_rule(network, network.switches[switch], sent, direction, after_balancing=after) for after in stages]
+    return all(verdict_of(rule).passes for rule in rules)
 
 
 def acls(world: FakeCluster, parent: str) -> set[tuple[str, int, int, str, str]]:
