@@ -49,7 +49,7 @@ def sends_as_anybody(pod: Pod, view: View, *, strict: bool) -> bool:
     """Whether the port of *pod* lets any sender's address through. *strict*: the users of the cluster distrust each other."""
     wish = pod.metadata.annotations.get(OWN_ADDRESSES_ONLY, "").strip().lower()
     if not strict or wish != "false":
-        return not strict and wish != "true"
+        return not strict and wish in ("", "false", "no", "off", "0")  # a slip for "true" must not switch it off
     holder = view.get(NAMESPACES, pod.metadata.namespace)
     return holder is not None and holder.metadata.annotations.get(ALLOW_ANY_SENDER) == "true"
 

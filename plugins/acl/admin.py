@@ -11,7 +11,7 @@ from typing import Annotated, Any
 import msgspec
 
 from ovnloom.plugins.acl.model import PROTOCOLS, Port
-from ovnloom.sdk import CelRule, Crd, Field, Fields, Kind, Object, formats, net
+from ovnloom.sdk import CelRule, Crd, Field, Fields, Kind, Node, Object, formats, net, readable
 
 GROUP = "policy.networking.k8s.io"
 ACTIONS = {"Allow": "allow-related", "Accept": "allow-related", "Deny": "drop", "Pass": "pass"}
@@ -256,6 +256,12 @@ RESOLVERS: Kind[DNSNameResolver] = Kind(
     optional=True,
     crd=Crd(short_names=("dnr",), status=WholeResolverStatus, verbs=("create", "patch", "delete")),
 )
+
+
+def addresses_of(node: Node) -> list[str]:
+    """Returns the addresses that a peer with ``nodes`` means."""
+    texts = (readable(one.address) for one in node.status.addresses if one.type in ("InternalIP", "ExternalIP"))
+    return [text for text in texts if text]
 
 
 def _named(name: str) -> Iterable[Port]:

@@ -16,6 +16,7 @@ from ovnloom.plugins.acl.admin import (
     DNSNameResolver,
     Peer,
     Rule,
+    addresses_of,
 )
 from ovnloom.plugins.acl.matches import DIRECTIONS, Direction
 from ovnloom.plugins.acl.model import LOG_ACTIONS, words
@@ -100,7 +101,7 @@ def _members(
         if peer.nodes is not None:
             name = f"{group}.{place}.{number}.nodes"
             matches.add_set(members, name)
-            yield from _set(name, _node_addresses(peer, view))
+            yield from _set(name, _node_addresses(peer, view, on_join=rule.action == "Deny" and not vpc))
         for domain in peer.domain_names:
             resolver = _resolver_name(policy, domain)
             name = _domain_set(type(policy), policy.metadata.name, resolver)
@@ -157,9 +158,14 @@ def _others(rule: Rule, view: View, vpc: str) -> Mapping[str, list[str]]:
     return members
 
 
-def _node_addresses(peer: Peer, view: View) -> list[str]:
-    nodes = [node for node in view.list(NODES) if selects(peer.nodes or {}, node.metadata.labels)]
-    return [address for node in nodes for address in node.internal_ips]
+def _node_addresses(peer: Peer, view: View, *, on_join: bool) -> list[str]:
+    """Returns the addresses of the nodes of *peer*. *on_join*: those of their ports too, at which Pods reach the same programs."""
+    addresses: list[str] = []
+    for node in view.list(NODES):
+        if selects(peer.nodes or {}, node.metadata.labels):
+            lease = view.lease(view.node_port(node)) if on_join else None
+            addresses += [*addresses_of(node), *(lease.addresses if lease else ())]
+    return addresses
 
 
 def _set(name: str, addresses: list[str]) -> Iterator[Row]:

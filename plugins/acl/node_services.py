@@ -217,7 +217,7 @@ def _means(peer: admin.Peer, destination: Destination, view: View) -> bool:
         return True
     if peer.nodes is not None:
         selected = (node for node in view.list(NODES) if selectors.matches(peer.nodes, node.metadata.labels))
-        if any(str(destination.address) in node.internal_ips for node in selected):
+        if any(str(destination.address) in admin.addresses_of(node) for node in selected):
             return True
     if peer.selectors is None:
         return False

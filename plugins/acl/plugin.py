@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterable, Mapping, Sequence
+from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from functools import cache
 from itertools import islice
 from typing import Any
@@ -14,7 +14,7 @@ from ovnloom.plugins.acl.admin import ANPS, BANPS, CNPS, KINDS, RESOLVERS, Admin
 from ovnloom.plugins.acl.domains import DomainLookups
 from ovnloom.plugins.acl.explain import PolicySummary
 from ovnloom.plugins.acl.fields import FIELDS
-from ovnloom.plugins.acl.model import NETWORK_POLICIES, NetworkPolicy
+from ovnloom.plugins.acl.model import FOR, NETWORK_POLICIES, NetworkPolicy, words
 from ovnloom.plugins.acl.safe_part import safe_part
 from ovnloom.plugins.acl.security_group import GROUPS_ANNOTATION, SECURITY_GROUPS, SecurityGroup
 from ovnloom.plugins.acl.settings import AclConfig
@@ -23,6 +23,7 @@ from ovnloom.plugins.acl.validate import admin_problems, policy_problems
 from ovnloom.sdk import (
     IN_PART,
     NAMESPACES,
+    NETWORK_ATTACHMENT_DEFINITIONS,
     NODES,
     PODS,
     SUBNETS,
@@ -42,6 +43,7 @@ from ovnloom.sdk import (
     condition,
     hookimpl,
     key_of,
+    shown,
     tenants,
 )
 from ovnloom.sdk.names import CONFIGURED_BY, DEFAULT_NETWORK, NETWORKS, PROVIDER, in_ovn
@@ -53,7 +55,7 @@ POLICY_KINDS: tuple[Kind[Any], ...] = (NETWORK_POLICIES, ANPS, BANPS, CNPS, SECU
 POLICY_CLASSES = (NetworkPolicy, AdminPolicy, SecurityGroup)
 WITHOUT_BALANCING = (
     "spec.enableLb: kube-proxy serves its Pods, so their egress policies must allow ClusterIPs, that of DNS too, "
-    "and the policies of endpoints see a node as the client; set it to true"
+    "a Deny for the endpoints does not stop them, and the policies of endpoints see a node as the client; set it to true"
 )
 MAX_DOMAINS_NAMED = 5  # in a condition
 
@@ -77,6 +79,7 @@ class AclPlugin(Plugin):
             *node_services.kinds(),
             PODS,
             NODES,
+            NETWORK_ATTACHMENT_DEFINITIONS,
             NETWORK_POLICIES,
             ANPS,
             BANPS,
@@ -106,6 +109,7 @@ class AclPlugin(Plugin):
             case SecurityGroup():
                 if view.has_good_state(key_of(SECURITY_GROUPS, obj)) or security_group.was_good(obj):
                     yield from security_group.problems(obj)
+                yield from map(Warn, security_group.ignored_ports(obj))
             case Subnet():
                 yield from switch_rows.problems(obj)
                 yield from map(Warn, switch_rows.warnings(obj))
@@ -129,6 +133,8 @@ class AclPlugin(Plugin):
                     return
                 for message in (*policy_problems(obj), *obj.misspelt(self.config.log_rate)):
                     view.warn(Wrong(message))
+                for message in _unknown_networks(obj, view):
+                    view.warn(message, "NetworkNotFound")
                 yield from self._policy_rows(obj, view)
             case AdminPolicy():
                 errors = list(admin_problems(obj))
@@ -223,9 +229,9 @@ class AclPlugin(Plugin):
     def _subnet_rows(self, obj: Subnet, view: View) -> Iterable[Contribution]:
         name = obj.metadata.name
         has_own_acls = obj.spec.private or obj.spec.acls
-        if has_own_acls:
-            yield from self._own_acls(obj, view)
         enforced = [kind for kind in self._enforced_kinds if view.exists(kind)]
+        if has_own_acls:
+            yield from self._own_acls(obj, enforced, view)
         if enforced and self._is_in_custom_vpc(obj) and view.applied_subnet(name):
             yield switch_rows.hairpin_acl(name)
         policies_apply = bool(enforced) and self._is_for_pods(obj)
@@ -236,14 +242,16 @@ class AclPlugin(Plugin):
         if obj.spec.enable_multicast_snoop and in_ovn(obj.spec.provider) and view.applied_subnet(name):
             yield from switch_rows.snooping_acls(name)
 
-    def _own_acls(self, obj: Subnet, view: View) -> Iterable[Contribution]:
-        """Yields the rows for ``spec.private`` and ``spec.acls``."""
+    def _own_acls(self, obj: Subnet, enforced: Collection[Kind[Any]], view: View) -> Iterable[Contribution]:
+        """Yields the rows for ``spec.private`` and ``spec.acls``. Policies of the *enforced* kinds exist."""
         subnet = view.applied_subnet(obj.metadata.name)
         if subnet is None:
             return
         join = view.applied_subnet(self.cluster.node_switch) if obj.spec.private else None
         _, switch_port = view.subnet_ports(subnet)
-        yield from switch_rows.switch_rows(subnet, switch_port, join.blocks if join else (), view)
+        join_blocks = join.blocks if join else ()
+        has_baseline = BANPS in enforced or CNPS in enforced
+        yield from switch_rows.switch_rows(subnet, switch_port, join_blocks, view, policies=bool(enforced), baseline=has_baseline)
 
     def _is_in_custom_vpc(self, subnet: Subnet) -> bool:
         return subnet.spec.vpc not in ("", self.cluster.router) and in_ovn(subnet.spec.provider)
@@ -283,6 +291,14 @@ class AclPlugin(Plugin):
             if isinstance(contribution, ManagedObject) and (resolver := view.get(RESOLVERS, contribution.key.name)):
                 contributions += admin_rows.resolver_rows(resolver)
         return PolicySummary(contributions, members)
+
+
+def _unknown_networks(policy: NetworkPolicy, view: View) -> Iterator[str]:
+    """Yields a message for each network that *policy* is limited to and that does not exist."""
+    for name in words(policy.metadata.annotations[FOR]) if policy.networks else ():
+        namespace, _, attachment = name.partition("/")
+        if attachment and view.get(NETWORK_ATTACHMENT_DEFINITIONS, attachment, namespace) is None:
+            yield f"annotation {FOR}: there is no NetworkAttachmentDefinition {shown(name)}, so it isolates nobody there; name another"
 
 
 def _last_tier(enforced: Iterable[Kind[Any]]) -> int:

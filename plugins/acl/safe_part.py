@@ -1,10 +1,10 @@
 """What holds of an administrator's policy with errors, when nothing better stands: its author wanted traffic shut, so that is shut. Pure.
 
-- A Deny rule holds with the peers that can be read. An unreadable port means every port, an unreadable ``podSelector`` all pods of the
-  namespaces that are named beside it. A peer of which nothing can be read denies nobody: it could only be everybody, and one slip in a
-  policy for all pods would cut them off from DNS and the API server.
-- A rule that does not deny counts for nothing if it has any error; an unknown action is one.
-- Behind a Deny or Pass rule of which a peer is lost, an Allow only passes: NetworkPolicies still decide about whom that peer meant.
+- In a Deny rule, what cannot be read means all that it could mean: every port, all pods of the namespaces that are named beside a
+  ``podSelector``, all pods, all nodes, all addresses of a family. A peer of an unknown kind means everybody.
+- A Pass rule with a peer of an unknown kind denies everybody, as the API demands.
+- Any other rule counts for nothing if it has an error; an unknown action is one.
+- Behind a Pass rule that is lost, an Allow only passes: NetworkPolicies still decide about whom that rule meant.
 - Where ``priority``, ``tier`` or the pods of the subject cannot be read, only Deny rules hold; where its namespaces cannot, none does.
 
 Rules and peers keep their places, so that mending a policy changes no other row.
@@ -23,6 +23,8 @@ from ovnloom.plugins.acl.validate import rule_problems
 from ovnloom.sdk import net
 
 NOTHING = Rule(action="Deny")  # denies nobody
+ALL_IPV4, ALL_IPV6 = "0.0.0.0/0", "::/0"
+ALL_SOURCES, ALL_DESTINATIONS = Peer(namespaces={}), Peer(networks=[ALL_IPV4, ALL_IPV6])  # the API's ingress peers are pods
 
 
 def safe_part(policy: AdminPolicy) -> AdminPolicy:
@@ -38,22 +40,20 @@ def safe_part(policy: AdminPolicy) -> AdminPolicy:
             spec,
             subject=subject,
             priority=priority,
-            ingress=_rules(spec.ingress, policy, only_deny=not whole),
-            egress=_rules(spec.egress, policy, only_deny=not whole),
+            ingress=_rules(spec.ingress, policy, ALL_SOURCES, only_deny=not whole),
+            egress=_rules(spec.egress, policy, ALL_DESTINATIONS, only_deny=not whole),
         ),
     )
 
 
-def _rules(rules: Sequence[Rule], policy: AdminPolicy, *, only_deny: bool) -> list[Rule]:
+def _rules(rules: Sequence[Rule], policy: AdminPolicy, everybody: Peer, *, only_deny: bool) -> list[Rule]:
     allow = "Accept" if isinstance(policy, ClusterNetworkPolicy) else "Allow"
     last = policy.step - 1 if len(rules) > policy.step else len(rules)  # of too many rules the Deny rules share the last place
     kept, lost = [], False
     for index, rule in enumerate(rules):
         action = rule.action.casefold()
-        if action in ("deny", "drop", "reject"):
-            denying, complete = _denying(rule)
-            kept.append(denying)
-            lost |= not complete
+        if action in ("deny", "drop", "reject") or (action == "pass" and not all(rule.peers)):
+            kept.append(_denying(rule, everybody))
         elif only_deny or index >= last or any(rule_problems("", rule, policy)):
             kept.append(NOTHING)
             lost |= action not in ("allow", "accept")
@@ -62,25 +62,32 @@ def _rules(rules: Sequence[Rule], policy: AdminPolicy, *, only_deny: bool) -> li
     return kept
 
 
-def _denying(rule: Rule) -> tuple[Rule, bool]:
-    """*rule* with what can be read of it, and whether that is everybody whom it meant."""
+def _denying(rule: Rule, everybody: Peer) -> Rule:
+    """Returns *rule* as a Deny of all that it could mean."""
     ports = [list(entry.ports) for entry in rule.port_entries]
     all_ports = any(not entry or any(any(port.errors()) for port in entry) for entry in ports)
-    peers = [_readable(peer) for peer in rule.peers]
-    left = [peer for peer, _ in peers]
-    side = {"from_": left} if rule.from_ else {"to": left}
+    peers = [_widened(peer) if peer else everybody for peer in rule.peers] or [everybody]
+    side = {"from_": peers} if rule.from_ else {"to": peers}
     changed: dict[str, Any] = {"action": "Deny", **side, **({"ports_": [], "protocols": []} if all_ports else {})}
-    return replace(rule, **changed), bool(peers) and all(complete for _, complete in peers)
+    return replace(rule, **changed)
 
 
-def _readable(peer: Peer) -> tuple[Peer, bool]:
+def _widened(peer: Peer) -> Peer:
     subject, _ = _selected(peer, both=True)
-    networks = [cidr for cidr in peer.networks if _is_block(cidr)]
-    nodes = None if unreadable(peer.nodes) else peer.nodes
-    readable = Peer(subject.namespaces, subject.pods, nodes, networks, peer.domain_names)
-    named = peer.namespaces is not None or peer.pods is not None
-    complete = bool(peer) and (subject.selectors is not None) == named and nodes == peer.nodes
-    return readable, complete and len(networks) == len(peer.networks)
+    if peer.selectors is not None and subject.selectors is None:
+        subject = Subject(namespaces={})
+    networks: list[str] = []
+    for cidr in peer.networks:
+        networks += [cidr] if _is_block(cidr) else _whole_families(cidr)
+    nodes = {} if unreadable(peer.nodes) else peer.nodes
+    return Peer(subject.namespaces, subject.pods, nodes, networks, peer.domain_names)
+
+
+def _whole_families(text: str) -> list[str]:
+    """Returns all addresses of the family that *text* looks like, or of both."""
+    if ":" in text:
+        return [ALL_IPV6]
+    return [ALL_IPV4] if "." in text else [ALL_IPV4, ALL_IPV6]
 
 
 def _selected(subject: Subject, *, both: bool = False) -> tuple[Subject, bool]:

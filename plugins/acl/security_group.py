@@ -45,6 +45,7 @@ GROUPS_ANNOTATION = ANNOTATION + "security_groups"  # on pods: names with commas
 ANNOTATION_END = GROUPS_ANNOTATION.removeprefix(DEFAULT_PROVIDER)  # ends the annotations for all attachments
 DEFAULT = "default-securitygroup"  # of every pod in a Vpc that is not the default one
 DENY_ALL = "kubeovn_deny_all"
+NOT_ENFORCED = "NotEnforced"  # the reason of Events
 
 FIRST_TIER = 2  # OVN's, of ``spec.tier`` 0
 FIRST_RULE_PRIORITY = reserve_priority("ACL", 18484, "rules of security groups, this and what is below")  # of a rule of priority 0
@@ -170,6 +171,15 @@ def _errors_of_rules(spec: Spec) -> Iterator[str]:
     for which, rules in spec.directions:
         for index, rule in enumerate(rules):
             yield from _errors(f"spec.{which}Rules[{index}]", rule, spec.tier)
+
+
+def ignored_ports(found: SecurityGroup) -> Iterator[str]:
+    """Yields a message for each rule that allows all ports, although it names some."""
+    for which, rules in found.spec.directions:
+        for index, rule in enumerate(rules[: RULES.most]):
+            names_some = rule.port_range_min > 1 or 0 < rule.port_range_max < LAST_PORT
+            if rule.protocol == "all" and rule.action != "drop" and names_some:
+                yield f"spec.{which}Rules[{index}].portRangeMin: with protocol all the rule is for all ports; choose tcp or udp"
 
 
 def was_good(found: SecurityGroup) -> bool:
@@ -306,10 +316,18 @@ def deny_all() -> Iterator[Row]:
 
 
 def pod_rows(pod: Pod, view: View, default_vpc: str) -> Iterator[Contribution]:
-    """A pod that names groups is shut off but for what they allow, also if one does not exist (yet). Each attachment has its own groups."""
+    """A pod that names groups is shut off but for what they allow. Each attachment has its own groups."""
+    if pod.spec.host_network and _asked(pod.metadata.annotations):
+        view.warn(f"annotation {GROUPS_ANNOTATION}: is not enforced for a Pod with hostNetwork; use the node's firewall", NOT_ENFORCED)
     for lease in view.leases(pod):
+        attached = pod_in_network(pod, lease.provider)
         if lease.in_ovn:
-            yield from _attachment_rows(pod_in_network(pod, lease.provider), lease, view, default_vpc)
+            yield from _attachment_rows(attached, lease, view, default_vpc)
+        elif _asked(attached.metadata.annotations):
+            annotation = annotation_for(lease.provider, GROUPS_ANNOTATION)
+            view.warn(
+                f"annotation {annotation}: is not enforced, because that network is outside OVN; use a Subnet on a Vlan", NOT_ENFORCED
+            )
 
 
 def _attachment_rows(pod: Pod, lease: AddressLease, view: View, default_vpc: str) -> Iterator[Contribution]:
@@ -320,6 +338,10 @@ def _attachment_rows(pod: Pod, lease: AddressLease, view: View, default_vpc: str
         return
     not_joined = [name for name in asked if name not in joined]
     _warn_of_groups_not_joined(pod, lease.provider, not_joined, view)
+    effective = _effective(asked, joined, view)
+    if len(effective) < len(joined) and not not_joined:
+        view.warn(f"SecurityGroup {effective[0]} is not valid, so it lets nothing through, whatever other groups allow; correct it")
+    joined = effective
     port = RowKey("Logical_Switch_Port", lease.port)
     if joined:
         associated = {f"associated_sg_{name}": "true" for name in joined}
@@ -390,7 +412,8 @@ def members(view: View, default_vpc: str) -> Mapping[str, Sequence[Pod]]:
         for provider in recorded_providers(pod.metadata.annotations):
             annotations = pod_in_network(pod, provider).metadata.annotations
             if subnet := annotations.get(LOGICAL_SWITCH):
-                for name in _groups(_asked(annotations), pod.metadata.namespace, subnet, view, default_vpc):
+                asked = _asked(annotations)
+                for name in _effective(asked, _groups(asked, pod.metadata.namespace, subnet, view, default_vpc), view):
                     found[part_name(group_name(name), view.overlapping_vpc(subnet))].append(pod)
     return found
 
@@ -435,6 +458,22 @@ def _groups(asked: Iterable[str], namespace: str, subnet_name: str, view: View, 
     default = [DEFAULT] if subnet and subnet.spec.vpc != default_vpc else []
     found = {name: group for name in (*asked, *default) if (group := view.get(SECURITY_GROUPS, name))}
     return [name for name, group in found.items() if name in default or _admits(group, namespace)]
+
+
+def _effective(asked: Iterable[str], joined: Sequence[str], view: View) -> Sequence[str]:
+    """Returns those of the groups *joined* that count. None may allow anything while the drops of another are not in effect."""
+    if not set(asked) <= set(joined):
+        return []
+    faulty = [name for name in joined if _lacks_its_drops(view.get(SECURITY_GROUPS, name))] if len(joined) > 1 else []
+    return faulty or joined
+
+
+def _lacks_its_drops(found: SecurityGroup | None) -> bool:
+    """Returns whether *found* is applied without its rules, of which some restrict."""
+    if found is None or was_good(found):
+        return False
+    rules = (*found.spec.ingress_rules, *found.spec.egress_rules)
+    return any(rule.policy != "allow" for rule in rules) and any(problems(found))
 
 
 def _admits(found: SecurityGroup, namespace: str) -> bool:

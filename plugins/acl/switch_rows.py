@@ -17,15 +17,17 @@ from ovnloom.sdk import (
     SubnetSpec,
     Value,
     View,
+    dropping_match,
     match_problems,
     net,
     register_limit,
     reserve_priority,
     shown,
 )
-from ovnloom.sdk.names import localnet_port, node_addresses, truncate_with_hash
+from ovnloom.sdk.names import in_ovn, localnet_port, node_addresses, truncate_with_hash
 
 TIER = 2
+NODES_PRIORITY = reserve_priority("ACL", 1999, "nodes that a private Subnet admits, after policies")
 WITHIN_SUBNET_PRIORITY = reserve_priority("ACL", 1900, "traffic within a Subnet")
 ADMITTED_PRIORITY = reserve_priority("ACL", 1001, "traffic that a private Subnet admits")
 KEPT_OUT_PRIORITY = ADMITTED_PRIORITY - 1
@@ -55,12 +57,18 @@ def problems(subnet: Subnet) -> Iterator[str]:
         if not 0 <= acl.priority <= LAST_PRIORITY:
             yield f"{field}.priority: {acl.priority} is not possible; choose one from 0 to {LAST_PRIORITY}"
         if acl.match.strip():
-            yield from match_problems(f"{field}.match", acl.match)
+            yield from match_problems(f"{field}.match", acl.match, drops=acl.action in DROPPING)
         else:
             yield f"{field}.match: is empty; write what packets are meant in OVN's words, like ip4.src == 10.0.0.0/24"
 
 
 def warnings(subnet: Subnet) -> Iterator[str]:
+    spec = subnet.spec
+    if (spec.private or spec.acls) and not in_ovn(spec.provider):
+        field = "spec.private" if spec.private else "spec.acls"
+        yield f"{field}: is not enforced, because provider {shown(spec.provider)} is outside OVN; use a Subnet on a Vlan"
+    if spec.allow_subnets and not spec.private:
+        yield "spec.allowSubnets: keeps nobody out, because the Subnet is not private; set spec.private to true"
     for index, acl in enumerate(subnet.spec.acls if subnet.spec.enable_lb is not False else ()):
         if (acl.action, acl.direction) == ("allow-stateless", "from-lport") and ".dst" not in acl.match:
             yield (
@@ -76,18 +84,19 @@ def warnings(subnet: Subnet) -> Iterator[str]:
             )
 
 
-def switch_rows(subnet: Subnet, to_router: str, nodes: Sequence[net.Network], view: View) -> Iterator[Row]:
+def switch_rows(subnet: Subnet, to_router: str, nodes: Sequence[net.Network], view: View, *, policies: bool, baseline: bool) -> Iterator[Row]:
     """*to_router* is the switch's port to its router.
 
-    *nodes* are the blocks of the nodes' Subnet: nodes always get in.
+    *nodes* are the blocks of the nodes' Subnet: nodes get in. What the Subnet admits by itself is still up to *policies* if there are any,
+    and to the *baseline* in the next tier.
     """
     spec = subnet.spec
     blocks = subnet.blocks
     name = subnet.metadata.name
     if spec.private:
-        yield from _private(name, spec, blocks, to_router, nodes)
+        yield from _private(name, spec, blocks, to_router, nodes, policies=policies, baseline=baseline)
     if spec.acls:
-        yield from _acls_of_spec(name, spec, blocks, view)
+        yield from _acls_of_spec(name, spec, blocks, view, baseline=baseline)
 
 
 def hairpin_acl(subnet: str) -> Row:
@@ -107,7 +116,11 @@ def snooping_acls(subnet: str) -> Iterator[Row]:
     yield switch_acl(subnet, "from-lport", IGMP_AFTER_BALANCING_PRIORITY, "igmp", "allow-stateless", after_balancing)
 
 
-def _private(name: str, spec: SubnetSpec, blocks: tuple[net.Network, ...], to_router: str, nodes: Sequence[net.Network]) -> Iterator[Row]:
+def _private(
+    name: str, spec: SubnetSpec, blocks: tuple[net.Network, ...], to_router: str, nodes: Sequence[net.Network], *, policies: bool, baseline: bool
+) -> Iterator[Row]:
+    admitted = "pass" if baseline else "allow-related"
+    nodes_priority = NODES_PRIORITY if policies else FROM_NODE_PRIORITY  # with policies, a Pod's own node has an ACL of its own
     log: Mapping[str, Value] = {**logged("drop"), "name": truncate_with_hash(name, NAME_BYTES)}
     yield switch_acl(name, "to-lport", KEPT_OUT_PRIORITY, "ip", "drop", log)
     # The switch has one direction for what its pods get and for what leaves it: its pods may ask anybody, and are answered.
@@ -118,20 +131,22 @@ def _private(name: str, spec: SubnetSpec, blocks: tuple[net.Network, ...], to_ro
         family = f"ip{block.version}"
         if node_blocks := [other for other in nodes if other.version == block.version]:
             for addresses in (*node_blocks, f"${node_addresses(block.version)}"):  # a kubelet asks with the node's own address
-                yield switch_acl(name, "to-lport", FROM_NODE_PRIORITY, f"{family}.src == {addresses}", "allow-related")
+                yield switch_acl(name, "to-lport", nodes_priority, f"{family}.src == {addresses}", "allow-related")
         for source in dict.fromkeys((block, *map(net.network, spec.allow_subnets))):
             if source.version == block.version:  # to any destination, which may be behind a gateway's Pod or the node
-                yield switch_acl(name, "to-lport", ADMITTED_PRIORITY, f"{family}.src == {source}", "allow-related")
+                yield switch_acl(name, "to-lport", ADMITTED_PRIORITY, f"{family}.src == {source}", admitted)
 
 
-def _acls_of_spec(name: str, spec: SubnetSpec, blocks: tuple[net.Network, ...], view: View) -> Iterator[Row]:
+def _acls_of_spec(name: str, spec: SubnetSpec, blocks: tuple[net.Network, ...], view: View, *, baseline: bool) -> Iterator[Row]:
+    within_subnet = "pass" if baseline else "allow"
     for direction in DIRECTIONS if spec.allow_ew_traffic else ():
         for block, other in product(blocks, blocks):
             if block.version == other.version:
-                yield switch_acl(name, direction, WITHIN_SUBNET_PRIORITY, _between(f"ip{block.version}", block, other), "allow")
+                yield switch_acl(name, direction, WITHIN_SUBNET_PRIORITY, _between(f"ip{block.version}", block, other), within_subnet)
     for acl in dict.fromkeys(spec.acls):
-        yield switch_acl(name, acl.direction, acl.priority, acl.match, acl.action)
-        if acl.action in DROPPING and (wider := _with_others(acl.match, view.overlapping_vpc(name), view)) != acl.match:
+        match = dropping_match(acl.match) if acl.action in DROPPING else acl.match
+        yield switch_acl(name, acl.direction, acl.priority, match, acl.action)
+        if acl.action in DROPPING and (wider := _with_others(match, view.overlapping_vpc(name), view)) != match:
             yield switch_acl(name, acl.direction, acl.priority, wider, acl.action)
 
 

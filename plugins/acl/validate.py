@@ -67,7 +67,9 @@ def rule_problems(field: str, rule: Rule, policy: AdminPolicy) -> Iterator[str]:
     if not rule.peers:
         yield f"{field}: names no peers; for everybody in the cluster write namespaces: {{}}"
     for index, peer in enumerate(rule.peers):
-        yield from _peer(f"{field}.{'from' if rule.from_ else 'to'}[{index}]", peer)
+        denies = rule.action == "Deny" or (rule.action == "Pass" and not peer)
+        for message in _peer(f"{field}.{'from' if rule.from_ else 'to'}[{index}]", peer):
+            yield f"{message}; a policy that was never valid denies all that this could mean" if denies else message
     for index, entry in enumerate(rule.port_entries):
         ports = list(entry.ports)
         if not ports:

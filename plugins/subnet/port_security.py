@@ -21,7 +21,11 @@ def port_security(pod: Pod, lease: AddressLease, subnet: Subnet, view: View, *, 
     """The column ``port_security`` of the pod's port; empty: the pod may send with any address. *strict*: as ``tenants.strict``."""
     if tenants.sends_as_anybody(pod, view, strict=strict) or is_forwarding(pod, view):
         return frozenset()
-    if pod.metadata.annotations.get(OWN_ADDRESSES_ONLY, "").strip().lower() == "false":
+    wish = pod.metadata.annotations.get(OWN_ADDRESSES_ONLY, "").strip().lower()
+    if wish not in ("", "true", "false"):
+        message = f'{shown(wish)} is neither "true" nor "false"; the pod sends with its own addresses only'
+        view.warn(f"annotation {OWN_ADDRESSES_ONLY}: {message}", "ValidatePodNetworkFailed")
+    if wish == "false":
         view.warn(
             f"annotation {OWN_ADDRESSES_ONLY}: the pod sends with its own addresses only, for its Namespace is not allowed to "
             f"switch that off; the owner of the cluster can annotate the Namespace with {ALLOW_ANY_SENDER}: 'true'",

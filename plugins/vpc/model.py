@@ -225,7 +225,7 @@ def match_errors(vpc: Vpc) -> Iterator[str]:
     """Errors in the matches of its policies. A match that OVN might accept gets only a ``Warn``."""
     for index, policy in enumerate(vpc.spec.policy_routes):
         if policy.match.strip():
-            yield from match_problems(f"spec.policyRoutes[{index}].match", policy.match)
+            yield from match_problems(f"spec.policyRoutes[{index}].match", policy.match, drops=policy.action == "drop")
 
 
 class _Status(msgspec.Struct):

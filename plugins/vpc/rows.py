@@ -6,7 +6,7 @@ from collections.abc import Container, Iterable, Iterator, Mapping, Sequence
 from types import MappingProxyType
 
 from ovnloom.plugins.vpc.model import ROUTE_POLICIES, SYMMETRIC_REPLY, NetworkSet, StaticRoute, Vpc, block_of, destination
-from ovnloom.sdk import ParentColumn, Row, RowKey, Subnet, Value
+from ovnloom.sdk import ParentColumn, Row, RowKey, Subnet, Value, dropping_match
 from ovnloom.sdk.net import Network, address
 
 DEFAULT_ROUTES = {4: "0.0.0.0/0", 6: "::/0"}
@@ -109,7 +109,8 @@ def dead_ends(router: str, tables: Iterable[tuple[str, int]], own_addresses: Seq
 def policies(vpc: Vpc, chain_of_routes: str = "") -> Iterator[Row]:
     """The rows for ``spec.policyRoutes``. ``allow`` leaves a packet to the routes, of which some may be in *chain_of_routes*."""
     for policy in vpc.spec.policy_routes:
-        columns: dict[str, Value] = {"priority": policy.priority, "match": policy.match, "action": policy.action}
+        match = dropping_match(policy.match) if policy.action == "drop" else policy.match
+        columns: dict[str, Value] = {"priority": policy.priority, "match": match, "action": policy.action}
         if policy.action == "reroute":
             columns["nexthops"] = tuple(str(address(hop)) for hop in policy.next_hops)
         elif policy.action == "allow" and chain_of_routes:

@@ -41,6 +41,8 @@ NOMINAL = TEXT | frozenset(
 )
 # These are narrower than a byte, so OVN 25.03 gives them a mask. Open vSwitch takes none for them, and ``mf_set`` skips the field.
 IGNORED = frozenset({"ip.dscp", "ip.ecn"})
+_OTHER_PACKETS = {"ip4": "ip6", "ip6": "ip4", "arp": "ip", "rarp": "ip"}  # the IP packets that are not these
+_PROTOCOL_NUMBERS = {"icmp4": {1}, "icmp6": {58}, "icmp": {1, 58}, "igmp": {2}, "tcp": {6}, "udp": {17}, "sctp": {132}}
 MAX_NESTING = 100  # parentheses in one another, as OVN has it
 _TOKEN = re.compile(r'\s*("(?:[^"\\]|\\.)*"|&&|\|\||[=!<>]=|[(){},!<>]|[@$]?[\w.:/-]+(?:\[[\d.]*\])?)')
 _ORDER = {"<": operator.lt, "<=": operator.le, ">": operator.gt, ">=": operator.ge}
@@ -66,8 +68,11 @@ class Unknown(Unreadable):
     """OVN may understand it."""
 
 
-def match_problems(field: str, match: str) -> Iterator[str]:
-    """What is wrong with a *match* that somebody wrote into *field*. What OVN may understand, although ovnloom does not, is a ``Warn``."""
+def match_problems(field: str, match: str, *, drops: bool = False) -> Iterator[str]:
+    """What is wrong with a *match* that somebody wrote into *field*. What OVN may understand, although ovnloom does not, is a ``Warn``.
+
+    *drops*: it is of a rule that drops, whose row has its ``dropping_match``.
+    """
     try:
         parser = _Parser(match)
         parser.whole()
@@ -76,11 +81,60 @@ def match_problems(field: str, match: str) -> Iterator[str]:
     except Unreadable as why:
         yield f"{field}: OVN cannot read {shown(match)}: {why}; write it like ip4.src == 10.0.0.0/24 && tcp.dst == 80"
     else:
-        if word := parser.rejected:
+        inexpressible = [term.word for term in parser.rejected_terms if not (drops and _equivalent(term))]
+        if inexpressible:
+            word = inexpressible[-1]
             limit = f"cannot negate {word}" if word in FLAGS else f"tests {word} only for equality"
-            yield Warn(f"{field}: {shown(match)} has no effect: OVN {limit}; write the exceptions as a rule of higher priority")
+            effect = f"drops whatever {word} is" if drops else "has no effect"
+            yield Warn(f"{field}: {shown(match)} {effect}: OVN {limit}; write the exceptions as a rule of higher priority")
         elif word := parser.ignored:
             yield Warn(f"{field}: {shown(match)} matches too much: OVN ignores {word}, so any value fits; match addresses or ports instead")
+
+
+def dropping_match(match: str) -> str:
+    """Returns *match* for a rule that drops, so that OVN does not leave the rule out.
+
+    A term that OVN rejects, such as ``!tcp``, becomes a list of the values that it means. If there is no such list, it means every packet.
+    """
+    try:
+        parser = _Parser(match)
+        parser.whole()
+    except Unreadable:
+        return match
+    tokens = list(parser.tokens)
+    for term in reversed(parser.rejected_terms):
+        tokens[term.start : term.end] = [f"{'!' if term.negated else ''}({_equivalent(term) or '1'})"]
+    return " ".join(tokens) if parser.rejected_terms else match
+
+
+class _RejectedTerm(NamedTuple):
+    """The tokens from *start* to before *end*, about *word*. *negated*: by what surrounds them; *test* includes that."""
+
+    start: int
+    end: int
+    word: str
+    negated: bool
+    test: Test
+
+
+def _equivalent(term: _RejectedTerm) -> str:
+    """Returns a term without negation that matches the same packets, as far as OVN knows them; empty if there is none."""
+    if term.word == "ip":  # it means other frames, and must not drop the rest
+        return "arp || rarp"
+    if term.word in _OTHER_PACKETS:
+        return _OTHER_PACKETS[term.word]
+    if term.word in _PROTOCOL_NUMBERS:
+        field = "ip.proto"
+        values = [value for value in range(256) if value not in _PROTOCOL_NUMBERS[term.word]]
+    elif WIDTHS.get(term.word) == 8:
+        field = term.word
+        try:
+            values = [value for value in range(256) if term.test({field: value}, Names({}, {}))]
+        except Unreadable:  # it names a set
+            return ""
+    else:
+        return ""
+    return f"{field} == {{{', '.join(map(str, values))}}}" if values else "0"
 
 
 class Values(NamedTuple):
@@ -142,14 +196,15 @@ def _tokens(text: str) -> list[str]:
 class _Parser:
     def __init__(self, text: str) -> None:
         self.tokens, self.at = _tokens(text), 0
-        self.rejected = ""  # a word for which OVN leaves out the whole rule
+        self.rejected = ""  # of the term that is being read: a word for which OVN leaves out the whole rule
+        self.rejected_terms: list[_RejectedTerm] = []
         self.ignored = ""  # a field whose value OVN does not compare
 
     def whole(self) -> Test:
         test = self.terms(negated=False, depth=0)
         if self.peek():
             raise Unreadable(f"{self.peek()!r} comes after the end of the match")
-        return (lambda f, n: False) if self.rejected else test
+        return (lambda f, n: False) if self.rejected_terms else test
 
     def next(self) -> str:
         if self.at >= len(self.tokens):
@@ -195,6 +250,13 @@ class _Parser:
             test = self.terms(negated=negated, depth=depth + 1)
             self.expect(")")
             return test
+        start, self.rejected = self.at, ""
+        test = self._simple_term(negated)
+        if self.rejected:
+            self.rejected_terms.append(_RejectedTerm(start, self.at, self.rejected, negated, test))
+        return test
+
+    def _simple_term(self, negated: bool) -> Test:
         word = self.next()
         if word in ("0", "1") and self.peek() not in _OPPOSITE:
             value = (word == "1") != negated

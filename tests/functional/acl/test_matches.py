@@ -6,7 +6,7 @@ import re
 
 import pytest
 
-from ovnloom.sdk.internal.match import FLAGS, WIDTHS, match_problems
+from ovnloom.sdk.internal.match import FLAGS, WIDTHS, dropping_match, match_problems
 from tests.functional.acl.chassis import Chassis
 from tests.functional.ovn_server import Ovn
 
@@ -33,3 +33,20 @@ def test_warnings_agree_with_the_flows(ovn: Ovn) -> None:
     assert {match for match in MATCHES if not flows[match]} == {match for match in MATCHES if "has no effect" in said[match]}
     ignored = {field for field in WIDTHS if flows[f"{field} == 1"] == flows[f"{field} == 2"]}
     assert ignored == {field for field in WIDTHS if "OVN ignores" in said[f"{field} == 1"]}
+
+
+def test_ovn_leaves_out_no_rule_that_drops(ovn: Ovn) -> None:
+    ovn.northd()
+    rejected = [match for match in (*MATCHES, "!(tcp || udp)") if dropping_match(match) != match]
+    priorities = {match: priority for priority, match in enumerate(rejected, FIRST_PRIORITY)}
+    words = ["ls-add", "s", "--", "lsp-add", "s", "p"]
+    for match, priority in priorities.items():
+        words += ["--", "acl-add", "s", "from-lport", str(priority), dropping_match(match), "drop"]
+    ovn.nbctl(*words)
+    chassis = Chassis(ovn)
+    chassis.plug("p")
+    dump = chassis.dump()
+    flows = {match: re.findall(rf"priority={priority + FLOW_OFFSET},(\S+)", dump) for match, priority in priorities.items()}
+    assert not [match for match in rejected if not flows[match]]
+    protocols = {flow.partition(",")[0] for flow in flows["!(tcp || udp)"]}
+    assert {"icmp", "sctp", "icmp6"} <= protocols and not protocols & {"tcp", "udp", "tcp6", "udp6"}

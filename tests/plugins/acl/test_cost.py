@@ -229,7 +229,7 @@ def test_annotations_without_meaning_are_told() -> None:
     warnings = asked(found, "admission", found.get(NETWORK_POLICIES, "bad", "default"))
     assert [warning.split(":")[0].rpartition("/")[2] for warning in warnings] == list(notes)
     notes = {
-        "network_policy_for": "ovn,a/b",
+        "network_policy_for": "ovn",
         "network_policy_enforcement": "lax",
         "enable_log": "true",
         "log_acl_actions": "allow",

@@ -92,4 +92,4 @@ def test_networks_of_the_administrator_are_read_alike(world: FakeCluster) -> Non
 
 def test_addresses_of_nodes_are_read_alike(world: FakeCluster) -> None:
     world.apply(node("n2", "010.0.0.2", "::ffff:10.0.0.3", "nowhere"), admin_policy(egress=[{"action": "Deny", "to": [{"nodes": {}}]}]))
-    assert addresses(world, "strict.egress.0.0.nodes_v4") == {"192.168.0.2", "10.0.0.2", "10.0.0.3"}
+    assert addresses(world, "strict.egress.0.0.nodes_v4") == {"192.168.0.2", "100.64.0.2", "10.0.0.2", "10.0.0.3"}

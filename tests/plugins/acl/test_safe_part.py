@@ -18,6 +18,7 @@ SHUT, OTHER = "198.51.100.7", "203.0.113.7"
 DENY = {"action": "Deny", "to": [{"networks": ["198.51.100.0/24"]}]}
 ALL = {"action": "Allow", "to": [{"networks": ["0.0.0.0/0"]}]}
 BAD = {"networks": ["192.0.2.0/33"]}
+BAD_V6 = {"networks": ["fd00::/129"]}
 
 
 def leaves(world: FakeCluster, to: str) -> bool:
@@ -37,7 +38,7 @@ def status(world: FakeCluster, name: str = "strict") -> tuple[str, str, str]:
 @pytest.mark.parametrize(
     ("spec", "words"),
     [
-        ({"egress": [{"action": "Deny", "to": [BAD, *DENY["to"]]}]}, "egress[0].to[0].networks: '192.0.2.0/33' is not a CIDR block"),
+        ({"egress": [{"action": "Deny", "to": [BAD_V6, *DENY["to"]]}]}, "egress[0].to[0].networks: 'fd00::/129' is not a CIDR block"),
         ({"egress": [DENY, {"action": "Allow", "to": [BAD]}]}, "egress[1].to[0].networks"),
         ({"egress": [{"action": "Allow", "to": [BAD, *ALL["to"]]}, DENY]}, "egress[0].to[0].networks"),
         ({"egress": [{"action": "Pass", "to": [BAD, *ALL["to"]]}, DENY]}, "egress[0].to[0].networks"),
@@ -129,7 +130,7 @@ def test_a_policy_that_never_was_good_follows_each_edit_also_after_a_restart(wor
         if restarts:
             world = world.restarted()
             assert not world.writes and not world.units
-        world.apply(admin_policy(egress=[{"action": "Deny", "to": [BAD, {"networks": [f"{to}/32"]}]}]))
+        world.apply(admin_policy(egress=[{"action": "Deny", "to": [BAD_V6, {"networks": [f"{to}/32"]}]}]))
         assert not leaves(world, to) and leaves(world, {SHUT: OTHER, OTHER: SHUT}[to])
     again = world.restarted()
     again.apply(admin_policy(egress=[DENY]))
@@ -137,7 +138,7 @@ def test_a_policy_that_never_was_good_follows_each_edit_also_after_a_restart(wor
 
 
 def test_rows_that_were_lost_with_the_database_are_made_of_what_is_safe(world: FakeCluster) -> None:
-    world.apply(pod("p"), admin_policy(egress=[DENY]), admin_policy(egress=[{"action": "Deny", "to": [BAD, *DENY["to"]]}]))
+    world.apply(pod("p"), admin_policy(egress=[DENY]), admin_policy(egress=[{"action": "Deny", "to": [BAD_V6, *DENY["to"]]}]))
     empty = FakeCluster(*world.plugins.plugins)
     for name, cache in world.caches.items():
         for obj in cache.all():
