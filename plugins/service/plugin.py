@@ -56,7 +56,7 @@ OF_OTHER_PLUGIN = "Services are balanced by the CNI plugin that makes eth0 (clus
 
 class ServicePlugin(Plugin):
     name, requires, if_unsupported = "service", ("vpc", "subnet"), FIELDS
-    supported_fields = ("Vip.spec.attachSubnets", "Subnet.spec.enableExternalLBAddress")
+    supported_fields = ("Vip.spec.attachSubnets", "Subnet.spec.enableExternalLBAddress", "Subnet.spec.enableLb")
     cluster_object, config_class = True, ServiceConfig
 
     @property

@@ -19,6 +19,7 @@ from ovnloom.sdk.service_ranges import outside_blocks, service_ranges
 
 PRIORITY = reserve_priority("Logical_Router_Policy", 29450, "to ClusterIPs that nothing has balanced: by the pod's node, or dropped")
 FROM_VLANS_PRIORITY = reserve_priority("Logical_Router_Policy", 30052, "to such ClusterIPs from pods on a VLAN, with overlayOnlyRouting")
+BALANCING = "Subnet.spec.enableLb"  # the field that is supported while OVN balances Services
 TO_NODE: dict[str, Value] = {"action": "jump", "jump_chain": "home"}  # a chain of the plugin node
 DESTINATIONS = re.compile(r"ip[46]\.dst\s*==\s*(\{[^{}]*\}|[0-9a-fA-F:./]+)")  # in a match
 
@@ -35,8 +36,7 @@ def rows(vpc: Vpc, routed: Sequence[Subnet], port_networks: Sequence[net.Network
     """Yields the policies. *routed* are the Subnets on the router, *port_networks* all networks in which it has a port."""
     name = vpc.metadata.name
     is_default = name == cluster.router
-    # Without OVN's load balancers, each Service of the default Vpc needs the path that it has.
-    sources = [subnet for subnet in routed if subnet.spec.enable_lb] if is_default else routed
+    sources = [subnet for subnet in routed if subnet.metadata.name != cluster.node_switch]
     if not sources or (is_default and not view.applied_subnet(cluster.node_switch)):
         return
     confined = _confined(vpc, routed, port_networks, view, cluster)
@@ -50,9 +50,9 @@ def rows(vpc: Vpc, routed: Sequence[Subnet], port_networks: Sequence[net.Network
         to_services = f"ip{version}.dst == {set_literal(destinations)}"
         match = to_services
         if is_default:  # peers and external hosts must gain no way to kube-proxy
-            balanced = f"balanced.ip{version}"
-            yield Row("Address_Set", {"name": balanced, "addresses": frozenset(map(str, source_blocks))})
-            match = f"ip{version}.src == ${balanced} && {to_services}"
+            pod_blocks = f"pod_blocks.ip{version}"
+            yield Row("Address_Set", {"name": pod_blocks, "addresses": frozenset(map(str, source_blocks))})
+            match = f"ip{version}.src == ${pod_blocks} && {to_services}"
         yield _policy(name, PRIORITY, match, action)
         for block in _blocks(overlay_only, version):
             yield _policy(name, FROM_VLANS_PRIORITY, f"ip{version}.src == {block} && {to_services}", action)

@@ -210,7 +210,8 @@ class VpcPlugin(Plugin):
         without_default_route = routing.without_default_route(external.families_of_errors(external_ports, view))
         yield from rows.dead_ends(name, without_default_route, _router_addresses(vpc, routed))
         yield from rows.policies(vpc, source_routes.CHAIN if routing.hiding else "")
-        yield from cluster_ips.rows(vpc, routed, networks, view, self.cluster)
+        if not is_default or cluster_ips.BALANCING in self.all_supported_fields:  # otherwise all Services need the paths that they have
+            yield from cluster_ips.rows(vpc, routed, networks, view, self.cluster)
 
         reroute_hops = _reroute_hops(vpc)
         source_route_hops = [route.next_hop for route in routing.hiding]

@@ -108,7 +108,7 @@ def test_subnets_that_the_node_has_no_way_to_are_left_out() -> None:
         subnet("attached", "10.20.0.0/16", provider="net1.default", nat_outgoing=True),
     )
     values = state(a_node(), *others)
-    assert not [r for r in of(Route, values) if r.gateway] and {s.name for s in of(NftSet, values) if s.networks} == {"vlans4"}
+    assert not [r for r in of(Route, values) if r.gateway] and {s.name for s in of(NftSet, values) if s.networks} == {"vlans4", "services4"}
     logical = state(a_node(), subnet("vlan", "10.18.0.0/16", vlan="v", logical_gateway=True))
     assert [r.destination for r in of(Route, logical) if r.gateway] == ["10.18.0.0/16"]
 
@@ -145,7 +145,8 @@ def test_other_nodes_ask_from_ports_by_which_answers_find_back() -> None:
         status=NodeStatus([NodeAddress("InternalIP", a) for a in ("192.0.2.3", "2001:db8::3", "nonsense")]),
     )
     values = state(a_node(), other, plugins=("node",))
-    assert of(NftSet, values) == [NftSet("nodes4", 4, frozenset({"192.0.2.3/32"})), NftSet("nodes6", 6, frozenset({"2001:db8::3/128"}))]
+    nodes = [one for one in of(NftSet, values) if one.name.startswith("nodes")]
+    assert nodes == [NftSet("nodes4", 4, frozenset({"192.0.2.3/32"})), NftSet("nodes6", 6, frozenset({"2001:db8::3/128"}))]
     own = [r.text for r in of(NftRule, values) if r.chain == "early" and "fib" in r.text]
     assert own == [
         f'oifname "ovn0" fib saddr type local ct status dnat '

@@ -5,6 +5,7 @@ from __future__ import annotations
 import socket
 from collections.abc import AsyncIterator
 from contextlib import AsyncExitStack
+from typing import Any
 
 import pytest
 
@@ -24,7 +25,7 @@ from tests.plugins.underlay.objects import manifest
 __all__ = ["a_node", "bed"]
 pytestmark = [pytest.mark.node, pytest.mark.ovn]
 OTHER_NODE = ("192.0.2.1", "2001:db8::1")  # this host has them too, so it can send with them
-DUAL = {"cidrBlock": "10.30.0.0/24,fd00:30::/64", "namespaces": ["d"]}
+DUAL: dict[str, Any] = {"cidrBlock": "10.30.0.0/24,fd00:30::/64", "namespaces": ["d"]}
 WEB = ("10.30.0.5", "fd00:30::5")
 
 

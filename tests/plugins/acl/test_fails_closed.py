@@ -78,7 +78,7 @@ def test_no_group_opens_a_pod_while_the_drops_of_another_are_missing(world: Fake
     assert not arrives(world, OUTSIDE)
 
 
-BASELINE = {"ingress": [{"action": "Deny", "from": [{"namespaces": {}}]}]}
+BASELINE: dict[str, Any] = {"ingress": [{"action": "Deny", "from": [{"namespaces": {}}]}]}
 SOME_ACL = {"direction": "to-lport", "priority": 1002, "match": "udp", "action": "drop"}
 
 

@@ -8,10 +8,11 @@ import pytest
 
 from ovnloom.core.config import ClusterConfig
 from ovnloom.plugins.node.agent import NodeAgent
+from ovnloom.plugins.node.settings import NodeConfig
 from ovnloom.sdk import View
-from ovnloom.sdk.node import NftRule
+from ovnloom.sdk.node import NftRule, NftSet
 from ovnloom.sdk.service_ranges import SERVICE_CIDRS, service_ranges
-from ovnloom.sdk.testing import cluster_with
+from ovnloom.sdk.testing import cluster_with, node
 from tests.plugins.acl.words import said, subnet
 from tests.plugins.vpcnode.test_vpcnode import vpc
 
@@ -70,3 +71,17 @@ def test_nodes_do_not_route_a_range_into_a_vpc() -> None:
     cluster.apply(service_cidr())
     assert "node@blue-1" not in cluster.rows("Logical_Switch_Port")
     assert "overlaps the addresses of Services" in said(cluster)
+
+
+def test_a_node_forwards_to_subnets_and_configured_blocks_within_a_range() -> None:
+    cluster = cluster_with()
+    cluster.apply(service_cidr(), subnet(cidrBlock="10.100.0.0/24"))
+    agent = NodeAgent(NodeConfig(outside_blocks=("10.101.0.0/16",)), ClusterConfig())
+
+    def sets() -> dict[str, frozenset[str]]:
+        return {value.name: value.networks for value in cluster.node_state(agent) if isinstance(value, NftSet)}
+
+    assert sets()["services4"] == {"10.96.0.0/12", "10.208.9.0/24"}
+    assert sets()["not_services4"] == {"10.100.0.0/24", "10.101.0.0/16"}
+    cluster.apply(node("n2", "10.102.0.2"))
+    assert sets()["services4"] == {"10.208.9.0/24"}
