@@ -103,7 +103,8 @@ def dropping_match(match: str) -> str:
         return match
     tokens = list(parser.tokens)
     for term in reversed(parser.rejected_terms):
-        tokens[term.start : term.end] = [f"{'!' if term.negated else ''}({_equivalent(term) or '1'})"]
+        replacement = f"({_equivalent(term) or '1'})"
+        tokens[term.start : term.end] = [f"(!{replacement})" if term.negated else replacement]
     return " ".join(tokens) if parser.rejected_terms else match
 
 

@@ -7,6 +7,7 @@ from pathlib import Path
 
 import pytest
 
+from ovnloom.core.desired.host_uplink import UplinkReport
 from ovnloom.plugins.vpcnode.plugin import VpcNodePlugin
 from ovnloom.sdk.names import LOGICAL_SWITCH
 from ovnloom.sdk.service_ranges import SERVICE_CIDRS
@@ -58,6 +59,8 @@ async def test_they_leave_neither_by_snat_nor_by_the_gateway_of_a_vlan(site: Sit
         manifest("OvnSnatRule", "shared", ovnEip="shared", vpcSubnet="inside"),
     )
     await site.start("inside", 66, tenant=5)
+    sh("ip", "link", "set", "br-public", "up")  # as after a takeover
+    live.bed.agent.context.uplinks = {"public": UplinkReport("up205", 1500)}
     await live.apply(pod("on-vlan", "d", "node1", annotations={LOGICAL_SWITCH: "public"}))
     for client in ("tenant", "on-vlan"):
         assert all(await site.ask(client, FAR))

@@ -122,7 +122,7 @@ def test_a_drop_with_a_negation_is_enforced(world: FakeCluster, match: str, left
 def test_so_is_that_of_a_vpc(world: FakeCluster) -> None:
     spec = {"policyRoutes": [{"priority": 31900, "match": "!ip4", "action": "drop"}]}
     world.apply({"apiVersion": "kubeovn.io/v1", "kind": "Vpc", "metadata": {"name": "blue"}, "spec": spec})
-    assert "blue|31900|! !(ip6)" in world.rows("Logical_Router_Policy") and not said(world)
+    assert "blue|31900|! (!(ip6))" in world.rows("Logical_Router_Policy") and not said(world)
 
 
 def test_a_misspelt_port_security_is_on() -> None:
