@@ -95,7 +95,7 @@ async def test_a_private_subnet(ovn: Ovn, connect: Open) -> None:
 async def test_a_faulty_policy_of_the_administrator_shuts_what_can_be_read(ovn: Ovn, connect: Open) -> None:
     recorder = Recorder(empty())
     world = recorder.world
-    bad = {"networks": ["192.0.2.0/33"]}
+    bad = {"networks": ["fd00::/129"]}  # denies all of its own family
     deny = {"action": "Deny", "to": [bad, {"networks": ["198.51.100.0/24"]}]}
     world.apply(node("n1"), pod("a"), admin_policy(egress=[{"action": "Allow", "to": [bad, {"networks": ["0.0.0.0/0"]}]}, deny]))
     tracer = await traced(recorder, ovn, connect)
