@@ -84,7 +84,9 @@ def warnings(subnet: Subnet) -> Iterator[str]:
             )
 
 
-def switch_rows(subnet: Subnet, to_router: str, nodes: Sequence[net.Network], view: View, *, policies: bool, baseline: bool) -> Iterator[Row]:
+def switch_rows(
+    subnet: Subnet, to_router: str, nodes: Sequence[net.Network], view: View, *, policies: bool, baseline: bool
+) -> Iterator[Row]:
     """*to_router* is the switch's port to its router.
 
     *nodes* are the blocks of the nodes' Subnet: nodes get in. What the Subnet admits by itself is still up to *policies* if there are any,
@@ -117,7 +119,14 @@ def snooping_acls(subnet: str) -> Iterator[Row]:
 
 
 def _private(
-    name: str, spec: SubnetSpec, blocks: tuple[net.Network, ...], to_router: str, nodes: Sequence[net.Network], *, policies: bool, baseline: bool
+    name: str,
+    spec: SubnetSpec,
+    blocks: tuple[net.Network, ...],
+    to_router: str,
+    nodes: Sequence[net.Network],
+    *,
+    policies: bool,
+    baseline: bool,
 ) -> Iterator[Row]:
     admitted = "pass" if baseline else "allow-related"
     nodes_priority = NODES_PRIORITY if policies else FROM_NODE_PRIORITY  # with policies, a Pod's own node has an ACL of its own
