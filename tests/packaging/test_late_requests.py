@@ -140,6 +140,7 @@ async def test_an_upgrade_from_a_pod_with_requests_evicts_nobody(api: ApiServer)
     released = find(render(), "DaemonSet", "ovs-ovn")
     released["spec"]["template"]["metadata"].pop("annotations", None)
     released["spec"]["template"]["spec"]["containers"][0]["resources"]["requests"] = WANTED
+    released["spec"]["template"]["spec"]["containers"][0]["image"] = "ovnloom:before"
     create(api, [released])
     for name, namespace, cpu in (("app", "default", "3800m"), ("dns", "kube-system", "0")):
         spec = {"nodeName": "n1", "containers": [asking(cpu)]}
