@@ -101,6 +101,8 @@ LOAD_BALANCER_CLASS = "ovnloom.io/ovn"  # ``spec.loadBalancerClass``
 EXTERNAL_SUBNET = "ovnloom.io/external-subnet"
 LOAD_BALANCER_IPS = "ovnloom.io/load-balancer-ips"
 ROUTER_OF = "ovnloom.io/router-of"  # on the OvnEip that the controller makes for the external address of a Vpc: that Vpc
+BGP = ANNOTATION + "bgp"  # asks for an announcement of the addresses of its object
+SUBMARINER_GATEWAY = "submariner.io/gateway"  # a label of Nodes
 ASSIGNED_IPS = "ovnloom.io/assigned-ips"
 COREFILE, COREFILE_DIGEST = "ovnloom.io/corefile", "ovnloom.io/corefile-digest"  # on the Pods of a DNS server that the controller runs
 FRR_CONFIG, VNI = "ovnloom.io/frr-config", "ovnloom.io/vni"  # on Pods that the controller runs and that speak BGP
@@ -167,6 +169,7 @@ __all__ = [
     "APPROVED",
     "ASSIGNED_IPS",
     "AWAITED_TABLE",
+    "BGP",
     "CHASSIS",
     "CIDR",
     "CONFIGURED_BY",
@@ -224,6 +227,7 @@ __all__ = [
     "ROUTER_OF",
     "ROUTES",
     "SIGNER",
+    "SUBMARINER_GATEWAY",
     "SUBNET_LABEL",
     "TENANTS",
     "TRANSIT_ADDRESSES",

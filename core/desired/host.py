@@ -113,7 +113,7 @@ class NftSet:
     If it is returned several times, by ``node_state``, for several pods, or by several plugins, it has the networks of all.
 
     With *fields*, such as ``"ip saddr . tcp sport"``, rules fill it from packets instead (``update @name { … }``). It then keeps up to
-    65,535 elements for a day, or until the table changes.
+    65,535 elements, each for a day unless the rule names a ``timeout``. They stay when other sets or rules change.
     """
 
     name: str
@@ -132,7 +132,7 @@ class NftRule:
 
     It sees what passes the node's kernel: traffic between pods and their own node, and out of the cluster. What pods send to each other
     stays in the switch: use rows of OVN for that. The table is ``inet ovnloom``; ``nft list table inet ovnloom`` in a pod of kube-ovn-cni
-    shows it. It is replaced as a whole, so a ``counter`` begins at 0 whenever any set or rule changes.
+    shows it. All rules are replaced together, so a ``counter`` begins at 0 whenever any set or rule changes.
 
     Do not use ``map { … }`` or ``vmap { … }``: nft 1.0.6, which nodes and kube-proxy may have, crashes while such a rule exists.
     """

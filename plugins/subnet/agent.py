@@ -9,12 +9,12 @@ from ovnloom.plugins.subnet.node_network import routable_blocks
 from ovnloom.plugins.subnet.routes import extra_routes
 from ovnloom.plugins.subnet.settings import SubnetConfig
 from ovnloom.sdk import NODES, PODS, SUBNETS, Invalid, Kind, Node, Object, Plugin, Pod, Subnet, View, hookimpl
-from ovnloom.sdk.names import ALLOCATED, CIDR, DEFAULT_GATEWAY, DEFAULT_ROUTE, IP_ADDRESS, LOGICAL_SWITCH, ROUTES
+from ovnloom.sdk.names import ALLOCATED, CIDR, DEFAULT_GATEWAY, DEFAULT_ROUTE, IP_ADDRESS, LOGICAL_SWITCH, ROUTES, SUBMARINER_GATEWAY
 from ovnloom.sdk.net import Network, is_address, network, networks
 from ovnloom.sdk.node import NODE_LINK, HostState, NftRule, NftSet, PortExternalId, Route, TunnelAddress, routes_to_pods
 
 SERVICES, OTHER_CLUSTERS, OUTGOING = 100, 200, 500  # priorities of the rules; those for a single Subnet are between the last two
-SUBMARINER_GATEWAY = "submariner.io/gateway"  # a label of Nodes
+ROUTED_IDLE = "5d"  # as long as Linux tracks an idle TCP connection
 SUBMARINER_LINKS = ("vx-submariner*", "vxlan-tunnel*", "submariner")  # to its gateway node; from there by VXLAN; by WireGuard
 
 
@@ -109,16 +109,19 @@ def _untracked_tcp(version: int, word: str, masqueraded: frozenset[str]) -> Iter
 
     A SYN-ACK answers a host that is routed in through another node, so the rest of that connection is not masqueraded either. Any other
     FIN or RST has outlived its connection, and would leave with the pod's address.
+
+    The kernel forgets a connection of which it sees one direction after five idle minutes, so each segment renews the element of the set.
     """
     ends, routed = f"{word} saddr . tcp sport . {word} daddr", f"routed_in{version}"
-    leaving = f"{word} daddr != @subnets{version}"
+    leaving, remember = f"{word} daddr != @subnets{version}", f"update @{routed} {{ {ends} timeout {ROUTED_IDLE} }}"
     yield NftSet(routed, version, fields=ends)
     yield NftSet(f"masqueraded{version}", version, masqueraded)
     for rule in (
-        f"tcp flags syn {word} saddr @outgoing{version} {leaving} update @{routed} {{ {ends} }}",
+        f"tcp flags syn {word} saddr @outgoing{version} {leaving} {remember}",
         f"tcp flags fin,rst {word} saddr @masqueraded{version} {leaving} {ends} != @{routed} drop",
     ):
         yield NftRule("forward", OUTGOING, f"ct state invalid {rule}")
+    yield NftRule("forward", OUTGOING, f"ct state new tcp flags ! syn {ends} @{routed} {remember}")
     yield NftRule("postrouting", OTHER_CLUSTERS, f"tcp flags ! syn {ends} @{routed} accept")
 
 

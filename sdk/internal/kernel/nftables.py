@@ -1,6 +1,7 @@
 """Reconciles nftables tables. Blocking, in the network namespace of the calling thread.
 
 nft merges networks and normalizes rules. So to compare a ruleset, it is loaded into an empty network namespace and listed there.
+A set with a timeout is filled by rules, so its elements are neither compared nor lost when the table changes.
 """
 
 from __future__ import annotations
@@ -16,6 +17,7 @@ from ovnloom.sdk.internal.kernel.rtnetlink import NETFILTER, Netlink
 _GET_GENERATION, _GENERATION = 10 << 8 | 16, 1  # NFT_MSG_GETGEN of NFNL_SUBSYS_NFTABLES, NFTA_GEN_ID
 _BLOCK = re.compile(r"^\t(\w+ \S+) \{.*?^\t\}$", re.MULTILINE | re.DOTALL)
 _ELEMENTS = re.compile(r"^\t\telements = \{(.*?)\}$", re.MULTILINE | re.DOTALL)
+_TIMEOUT = "\t\ttimeout "  # in the declaration of a set
 
 
 NftError = programs.ProgramError  # nft has refused something
@@ -52,6 +54,10 @@ class NftTables:
             with suppress(NftError):  # some versions of nft cannot delete and add overlapping ranges in one transaction
                 run("-f", "-", text=difference)
                 return
+        if _TIMEOUT in ruleset:
+            with suppress(NftError):  # somebody has changed the table, or it is not there
+                run("-f", "-", text="".join(_emptying(name, ruleset) for name in self._names) + ruleset)
+                return
         run("-f", "-", text=self._replacement(ruleset))
 
     def _replacement(self, ruleset: str) -> str:
@@ -85,12 +91,25 @@ class NftTables:
         return listings
 
 
+def _emptying(table: str, ruleset: str) -> str:
+    """Returns a script that deletes all in *table* but the sets with a timeout that *ruleset* declares alike. Raises ``NftError``."""
+    held, wanted = _comparable(run("--terse", "--stateless", "list", "table", *table.split())), _comparable(ruleset)
+    kept = {block[1] for block in _BLOCK.finditer(ruleset) if _TIMEOUT in block[0] and held.get(block[1]) == wanted[block[1]]}
+    if not kept or held.pop("table") != wanted["table"]:
+        return f"delete table {table}\n"
+    lines = [f"flush table {table}\n"]
+    for block in sorted(held.keys() - kept, reverse=True):  # maps before the chains that they name
+        kind, name = block.split()
+        lines.append(f"delete {kind} {table} {name}\n")
+    return "".join(lines)
+
+
 def _comparable(listing: str) -> dict[str, tuple[str, list[str]]]:
     """What ``nft list table`` printed, without what depends on the order of changes, or on traffic."""
     blocks = {"table": (" ".join(_BLOCK.sub("", listing).split()), list[str]())}
     for block in _BLOCK.finditer(listing):
         rest, elements = re.sub(r"\s*# count \d+", "", _ELEMENTS.sub("", block[0])), _ELEMENTS.search(block[0])
-        managed = elements[1].split(",") if elements and "\t\ttimeout " not in rest else []
+        managed = elements[1].split(",") if elements and _TIMEOUT not in rest else []
         blocks[block[1]] = (" ".join(rest.split()), sorted(element.strip() for element in managed))
     return blocks
 
