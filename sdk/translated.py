@@ -67,11 +67,14 @@ class Guard(NamedTuple):
     def elsewhere(self, view: View, targets: Collection[str], protocol: str = "", port: int = 0) -> Iterator[Row | SetElement]:
         """Return these beside policies that send all replies of *targets*, or of their *port*, to the Subnet."""
         subnets = {other: view.applied_subnet(other.subnet) for other in self.ports if other.subnet != self.subnet}
-        # Pods of an interconnected Subnet talk to the targets without NAT.
-        others = [other for other, subnet in subnets.items() if not (subnet and subnet.on_router)]
-        for rows, elements in self._drops(others, targets, f"{protocol}.src == {port}" if protocol else "", not_routed=True):
-            yield from rows
-            yield from elements
+        for other, subnet in subnets.items():
+            if subnet is None or subnet.on_router:  # pods of an interconnected Subnet talk to the targets without NAT
+                continue
+            families = {block.version for block in subnet.blocks}  # there is a set ``not_routed`` for each
+            sources = [target for target in targets if (6 if ":" in target else 4) in families]
+            for rows, elements in self._drops([other], sources, f"{protocol}.src == {port}" if protocol else "", not_routed=True):
+                yield from rows
+                yield from elements
 
     def always(self, target: str) -> Iterator[Row | SetElement]:
         """For an address whose every packet is translated. NAT skips what connection tracking finds invalid, such as a late reset."""

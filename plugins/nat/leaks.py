@@ -9,20 +9,26 @@ from ovnloom.plugins.nat import load_balancer
 from ovnloom.plugins.nat.decision import Translation
 from ovnloom.plugins.nat.routing import Routing, routing_of
 from ovnloom.plugins.nat.rules import OvnDnatRule, OvnFip
-from ovnloom.sdk import ClusterConfig, Contribution, SetElement, View
+from ovnloom.sdk import ClusterConfig, Contribution, SetElement, Tombstone, View
 from ovnloom.sdk.translated import ExternalPort, Guard, external_ports
 
 EVERYBODY = {4: ("0.0.0.0/1", "128.0.0.0/1"), 6: ("::/1", "8000::/1")}
+NOBODY = {4: "0.0.0.0", 6: "::"}  # no packet that a router sends has this source
+OUTLIVES_GUARDS = 1100.0  # seconds: more than ``Guard.after`` drops anything for
 
 
 def of_vpc(vpc: str, view: View, cluster: ClusterConfig) -> Iterator[Contribution]:
-    """The sets of sources that are not routed without NAT: all, where no route leads. OvnSnatRules add theirs."""
+    """The sets of sources that are not routed without NAT: all, where no route leads. OvnSnatRules add theirs.
+
+    A set outlives its port, because the ACLs of former rules still name it, and every node would fail to parse them.
+    """
     for port in external_ports(vpc, view, cluster):
         if subnet := view.applied_subnet(port.subnet):
             is_egress = routing_of(vpc, subnet, None, view, cluster).leads_here
             for family in (block.version for block in subnet.blocks):
                 yield (members := port.not_routed(family))
                 yield from (SetElement(members.key, "addresses", block) for block in EVERYBODY[family] if not is_egress)
+                yield Tombstone(port.name, OUTLIVES_GUARDS, (members,), (SetElement(members.key, "addresses", NOBODY[family]),))
 
 
 def of_rule(translation: Translation, view: View, cluster: ClusterConfig) -> Iterator[Contribution]:
