@@ -36,6 +36,7 @@ _LABELS = {
     DIRECT: reserve_priority("ACL", 9, "labels connections that come from the pod's node or VLAN; no verdict"),
     BY_GATEWAY_POD: reserve_priority("ACL", 11, "labels connections that come through a gateway's pod; no verdict"),
 }
+_OTHER_LABELS = reserve_priority("ACL", 12, "labels connections for other plugins; no verdict")
 _NO_LABEL = reserve_priority("ACL", 10, "keeps these labels off connections that come from elsewhere")
 _MARKS = reserve_priority("QoS", 100, "marks by which replies go back the way the request came")
 _NODE_CHAIN = "home"  # of the plugin node: policies that send a pod's traffic to its node
@@ -64,11 +65,12 @@ def return_paths(subnets: Iterable[Subnet], view: View, cluster: ClusterConfig) 
 def marked_replies(subnet: Subnet, requests: str, mark: int, view: View) -> Iterator[Row]:
     """Rows that set ``pkt.mark`` to *mark* in the replies of pods in *subnet* to connections that match *requests*.
 
-    *mark* is ``DIRECT`` or ``BY_GATEWAY_POD``. The switch of *subnet* then tracks all connections.
+    *mark* is ``DIRECT``, ``BY_GATEWAY_POD``, or one of your own above 255. The switch of *subnet* then tracks all connections.
     """
-    yield _acl(subnet, _LABELS[mark], requests, {"action": "pass", "label": mark})
+    priority = _LABELS.get(mark, _OTHER_LABELS)
+    yield _acl(subnet, priority, requests, {"action": "pass", "label": mark})
     # This matches nothing. It turns tracking on, and OVN commits what has passed a tier only if there is a later one.
-    yield _acl(subnet, _LABELS[mark], "ip4 && ip6", {"action": "allow-related", "tier": 1})
+    yield _acl(subnet, priority, "ip4 && ip6", {"action": "allow-related", "tier": 1})
     if mark == BY_GATEWAY_POD:
         # A UDP flow outlives the gateway's rule if the router translates its address now. Only a verdict changes the label of a connection.
         stale = f'inport == "{view.subnet_ports(subnet)[1]}" && udp && ct.est && !ct_mark.blocked && ct_label.obs_point_id == {mark}'

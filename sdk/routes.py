@@ -3,10 +3,12 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
-from typing import Any
+from hashlib import sha256
+from typing import Any, NamedTuple
 
 import msgspec
 
+from ovnloom.core.base import net
 from ovnloom.core.config import ClusterConfig
 from ovnloom.core.desired.values import Row
 from ovnloom.core.kube.kinds import Subnet, Vpc, VpcSpec
@@ -22,10 +24,12 @@ __all__ = [
     "PolicyRoute",
     "RoutedVpcSpec",
     "StaticRoute",
+    "UnusedLink",
     "external_subnets",
     "static_routes",
     "untracked_at_localnet",
     "untranslated_note",
+    "unused_link",
     "wanted_external_subnets",
 ]
 
@@ -86,6 +90,23 @@ def external_subnets(vpc: str, view: View, cluster: ClusterConfig) -> list[str]:
     routed = view.get(ROUTED_VPCS, vpc)
     names = wanted_external_subnets(routed, cluster) if routed else ()
     return [name for name in names if (lease := view.lease(view.vpc_ports(vpc, name)[0])) and lease.subnet == name]
+
+
+class UnusedLink(NamedTuple):
+    """*network* is for the column ``networks`` of a router's port, and *next_hop* is the only other address in it."""
+
+    network: str
+    next_hop: str
+
+
+def unused_link(name: str, family: int) -> UnusedLink:
+    """Derives two addresses from *name*, by which a policy can choose a port of the router. No packet contains them.
+
+    They are from blocks that nobody uses: 240.0.0.0/4 (RFC 1112) and 100::/64 (RFC 6666).
+    """
+    number = int.from_bytes(sha256(name.encode()).digest()[:8], "big")
+    own = 0xF000_0000 + 2 * (number % 0x7FF_FFFF) if family == 4 else (0x0100 << 112) + 2 * (number >> 1)
+    return UnusedLink(f"{net.text(family, own)}/{net.BITS[family] - 1}", net.text(family, own + 1))
 
 
 def untranslated_note(subnet: str) -> str:

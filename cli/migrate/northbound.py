@@ -145,6 +145,8 @@ def _stays(row: ReplicaRow, replica: Replica, dnat_rules: Collection[str]) -> bo
     name = str(row.columns.get("name", ""))
     if row.table == "Load_Balancer":
         return name in dnat_rules
+    if name.startswith("fip@"):  # the switches and router ports of OvnFips' detours
+        return False
     return row.table in KEPT_TABLES and not (row.table == PORTS and "@" in name)
 
 

@@ -226,6 +226,7 @@ class LogicalNetwork:
                 self._tables[key.table].append((key, desired, *definition))
         self._places()
         self._share()
+        self._bind()
         self._rules()
         self._markings()
         self._balance()
@@ -391,6 +392,17 @@ class LogicalNetwork:
             table = self._columns(key, row, "options").get("route_table", MAIN)
             made = RouterPort(key.key, router.name, mac, networks, table, active.get(key.key, ""), _text(row.columns.get("peer")))
             router.ports[key.key] = self.router_ports[key.key] = made
+
+    def _bind(self) -> None:
+        """Gives an address with a static MAC binding to the port that has this MAC address."""
+        for *_, row in self._tables["Static_MAC_Binding"]:
+            if (near := self.behind(_text(row.columns.get("logical_port")))) is None:
+                continue
+            switch, mac = self.switches[near.switch], _text(row.columns.get("mac"))
+            for port in switch.ports.values():
+                peer = self.router_ports.get(port.peer)
+                if (peer.mac if peer else port.mac) == mac:
+                    switch.holders.setdefault(net.address(_text(row.columns.get("ip"))), port)
 
     def _share(self) -> None:
         """Which parent has claimed the address of a virtual port is not among the rows."""

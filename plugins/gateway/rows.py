@@ -7,11 +7,11 @@ them. Nodes monitor the gateways by BFD over their tunnels and fail over by them
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Mapping, Sequence
-from hashlib import sha256
 from typing import NamedTuple
 
 from ovnloom.plugins.gateway.model import EXIT_MAC, EXIT_PORT, Gateway
 from ovnloom.sdk import Contribution, Row, RowKey, SetElement, Subnet, Value, net
+from ovnloom.sdk.routes import unused_link
 
 STANDBY = 4  # standby gateways of an exit
 EXIT = "exit"
@@ -48,7 +48,7 @@ def via_exits(subnet: Subnet, exits: Mapping[str, Sequence[Gateway]], switch: st
     for block in subnet.blocks:
         family = block.version
         if any(gateway.addresses.get(family) for gateway in first):
-            hops = [_hops(name)[family][1] for name in exits]
+            hops = [unused_link(name, family).next_hop for name in exits]
             yield from _policies(ways, family, str(block), hops, subnet, first)
 
 
@@ -58,8 +58,8 @@ def exit_name(subnet: str, node: str = "") -> str:
 
 
 def _exit(name: str, gateways: Sequence[Gateway], router: str, switch: str) -> Iterator[Contribution]:
-    hops = _hops(name)
-    ends = frozenset(f"{own}/{length}" for (own, _), length in zip(hops.values(), (31, 127), strict=True))
+    links = [unused_link(name, family) for family in (4, 6)]
+    ends = frozenset(link.network for link in links)
     columns: dict[str, Value] = {"name": name, "networks": ends, "external_ids": {"lr": router}}
     yield Row("Logical_Router_Port", columns, parent=RowKey("Logical_Router", router).column("ports"))
     for index, gateway in enumerate(gateways[: 1 + STANDBY]):
@@ -73,7 +73,7 @@ def _exit(name: str, gateways: Sequence[Gateway], router: str, switch: str) -> I
         "external_ids": {"ls": switch},
     }
     yield Row("Logical_Switch_Port", peer, parent=RowKey("Logical_Switch", switch).column("ports"))
-    addresses = " ".join((EXIT_MAC, *(hop for _, hop in hops.values())))
+    addresses = " ".join((EXIT_MAC, *(link.next_hop for link in links)))
     yield SetElement(RowKey("Logical_Switch_Port", EXIT_PORT), "addresses", addresses)
 
 
@@ -110,14 +110,3 @@ def _policies(ways: WaysOut, family: int, block: str, hops: Sequence[str], subne
             "external_ids": {"subnet": subnet.metadata.name, **by_node},
         }
         yield Row("Logical_Router_Policy", columns, parent=RowKey("Logical_Router", ways.router).column("policies"))
-
-
-def _hops(name: str) -> dict[int, tuple[str, str]]:
-    """By family, two addresses for the exit *name*: that of the router's port, and the next hop behind it.
-
-    OVN needs them to choose the port; no packet contains them. They are from blocks that nobody uses: 240.0.0.0/4 (RFC 1112) and 100::/64
-    (RFC 6666).
-    """
-    number = int.from_bytes(sha256(name.encode()).digest()[:8], "big")
-    v4, v6 = 0xF000_0000 + 2 * (number % 0x7FF_FFFF), (0x0100 << 112) + 2 * (number >> 1)
-    return {4: (net.text(4, v4), net.text(4, v4 + 1)), 6: (net.text(6, v6), net.text(6, v6 + 1))}

@@ -11,8 +11,9 @@ from collections.abc import Iterator, Sequence
 from functools import partial
 from typing import NamedTuple
 
-from ovnloom.plugins.nat import load_balancer
+from ovnloom.plugins.nat import detours, load_balancer
 from ovnloom.plugins.nat.decision import Translation, with_same_target
+from ovnloom.plugins.nat.detours import Detour
 from ovnloom.plugins.nat.pods import is_generated
 from ovnloom.plugins.nat.routing import Routing, destinations, has_gateways, routing_of
 from ovnloom.plugins.nat.rules import OVN_FIPS, OvnDnatRule, OvnFip, OvnSnatRule, kind_and_name, kind_of
@@ -60,18 +61,19 @@ PAST_NAT_GATEWAYS = reserve_priority("Logical_Router_Policy", 4, "from pods with
 
 
 class Traffic(NamedTuple):
-    """Packets that a rule translates at egress."""
+    """Packets that a rule translates at egress. *source* is set if they are all that one address or block sends."""
 
     family: int
     match: str
     priorities: Priorities
+    source: str = ""
 
 
 class Way(NamedTuple):
     """How *traffic* leaves.
 
     With *priorities*, routes decide where they lead to the external port, and for the networks *left_to_routes*. All else goes to
-    *gateway*, if there is one. *limit* tells the rule's author which clients get no reply.
+    *gateway*, if there is one. *limit* tells the rule's author which clients get no reply, unless they have a *detour*.
     """
 
     traffic: Traffic
@@ -79,6 +81,7 @@ class Way(NamedTuple):
     gateway: str = ""
     left_to_routes: Sequence[net.Network] = ()
     limit: str = ""
+    detour: Detour | None = None
 
 
 def ways_of(translation: Translation, view: View, cluster: ClusterConfig) -> Iterator[Way]:
@@ -94,17 +97,19 @@ def ways_of(translation: Translation, view: View, cluster: ClusterConfig) -> Ite
                 f"replies leave through Subnet {there}, because of {kind_and_name(winner.rule)}, unless a route leads through Subnet "
                 f"{here}; add static routes for the clients' networks"
             )
-            yield way._replace(gateway="", left_to_routes=(), limit=limit)
+            yield _with_detour(way._replace(gateway="", left_to_routes=(), limit=limit), translation, routing, view, cluster, loses=True)
         elif not winner:
-            yield way
+            yield _with_detour(way, translation, routing, view, cluster, loses=False)
 
 
 def contributions(translation: Translation, view: View, cluster: ClusterConfig) -> Iterator[Contribution]:
     """The policies, and rows that keep them from taking the replies to connections that came in elsewhere, such as at a NodePort."""
-    ways = [way for way in ways_of(translation, view, cluster) if way.priorities]
+    ways = list(ways_of(translation, view, cluster))
     for way in ways:
         yield from _rows(way, translation, view, cluster)
-    if ways:
+        if way.detour:
+            yield from detours.contributions(way.detour, way.traffic.source, translation, view)
+    if any(way.priorities for way in ways):
         yield from return_paths(target_subnets(translation, view), view, cluster)
 
 
@@ -114,7 +119,7 @@ def target_subnets(translation: Translation, view: View) -> Sequence[Subnet]:
 
 
 def _rows(way: Way, translation: Translation, view: View, cluster: ClusterConfig) -> Iterator[Row]:
-    (family, match, _), priorities, subnet = way.traffic, way.priorities, translation.target.subnet
+    (family, match, *_), priorities, subnet = way.traffic, way.priorities, translation.target.subnet
     if priorities is None:
         return
     ids = {"subnet": subnet.metadata.name} if subnet and way.traffic.priorities != REPLIES else {}
@@ -147,7 +152,7 @@ def _traffic(translation: Translation, view: View, cluster: ClusterConfig) -> It
         if isinstance(rule, OvnDnatRule):
             yield Traffic(family, f"{match} && {rule.protocol}.src == {int(rule.spec.internal_port)}", REPLIES)
         else:
-            yield Traffic(family, match, BLOCK if "/" in source else POD)
+            yield Traffic(family, match, BLOCK if "/" in source else POD, source)
 
 
 def _in_default_vpc(traffic: Traffic, translation: Translation, routing: Routing, view: View) -> Way:
@@ -165,8 +170,8 @@ def _in_custom_vpc(traffic: Traffic, translation: Translation, routing: Routing,
             return Way(traffic, Priorities(BLOCK.to_gateway, 0))
         return Way(traffic, Priorities(PAST_NAT_GATEWAYS, 0) if routing.inward else None)
     priorities, is_default = traffic.priorities, routing.has_default_route(family)
-    diverted = on_vlan or bool(routing.rerouted_to(family, here=False)) or has_gateways(translation.vpc, view)
-    if not diverted and any(policy.priority <= priorities.routed for policy in routing.policies):
+    diverted = on_vlan or _is_diverted(family, translation, routing, view)
+    if not diverted and routing.has_policy_up_to(priorities.routed):
         priorities = AFTER_POLICY_ROUTES[priorities]
     routes_suffice = is_default and not diverted and not routing.has_other_way_out(family)
     gateway, inward = _gateway(family, translation, routing), destinations(routing.inward)
@@ -176,13 +181,34 @@ def _in_custom_vpc(traffic: Traffic, translation: Translation, routing: Routing,
     if private := routing.private_networks:
         limit = f"Vpc {translation.vpc} routes only {_listed(private)} through it, so other hosts beyond its gateway get no reply"
         return Way(traffic, priorities, limit=f"Subnet {translation.external.subnet.metadata.name}: {limit}; add static routes for them")
-    outward = [*destinations(routing.outward), *(routing.neighbours if is_default else ())]
+    outward = routing.behind_other_subnets(family)
     limit = (
         f"hosts in {_listed(outward)} get no reply, because Vpc {translation.vpc} reaches them through another external Subnet; "
         "give the Pod an OvnFip there, too"
     )
     way = Way(traffic) if routes_suffice else Way(traffic, priorities, gateway, [*inward, *outward])
     return way._replace(limit=limit if outward else "")
+
+
+def _is_diverted(family: int, translation: Translation, routing: Routing, view: View) -> bool:
+    """Return whether policies take the traffic of Pods, whatever the routes say."""
+    return bool(routing.rerouted_to(family, here=False)) or has_gateways(translation.vpc, view)
+
+
+def _with_detour(way: Way, translation: Translation, routing: Routing, view: View, cluster: ClusterConfig, *, loses: bool) -> Way:
+    """Replace the limit of an OvnFip's *way* by a detour, if it can have one. *loses*: another OvnFip is the Pod's egress path."""
+    family, source = way.traffic.family, way.traffic.source
+    if not way.limit or not source or translation.vpc == cluster.router:
+        return way
+    gateway = _gateway(family, translation, routing)
+    if not gateway or not detours.pod_at(source, translation, view):
+        return way
+    only_by_routes = loses or bool(routing.private_networks)
+    networks = routing.only_here() if only_by_routes else routing.behind_other_subnets(family)
+    networks = [block for block in networks if block.version == family]
+    policies_first = routing.has_policy_up_to(POD.routed) and not _is_diverted(family, translation, routing, view)
+    priority = detours.AFTER_POLICY_ROUTES if policies_first else detours.BEFORE_POLICY_ROUTES
+    return way._replace(limit="", detour=Detour(networks, only_by_routes, gateway, priority) if networks or only_by_routes else None)
 
 
 def _preferred_rule(traffic: Traffic, translation: Translation, routing: Routing, view: View, cluster: ClusterConfig) -> Translation | None:

@@ -5,7 +5,7 @@ from __future__ import annotations
 import re
 from collections.abc import Iterator, Sequence
 from contextlib import suppress
-from typing import NamedTuple
+from typing import Any, NamedTuple
 
 from ovnloom.sdk import ClusterConfig, Kind, Object, Subnet, View, net
 from ovnloom.sdk.routes import ROUTED_VPCS, PolicyRoute, RoutedVpcSpec, StaticRoute, wanted_external_subnets
@@ -19,10 +19,8 @@ def _gateways(plural: str, kind: str, *, namespaced: bool) -> Kind[Object]:
     return Kind("kubeovn.io", "v1", plural, kind, Object, namespaced=namespaced, optional=True, indexes=indexes)
 
 
-GATEWAYS = (
-    _gateways("vpc-nat-gateways", "VpcNatGateway", namespaced=False),
-    _gateways("vpc-egress-gateways", "VpcEgressGateway", namespaced=True),
-)
+EGRESS_GATEWAYS: Kind[Any] = _gateways("vpc-egress-gateways", "VpcEgressGateway", namespaced=True)
+GATEWAYS = (_gateways("vpc-nat-gateways", "VpcNatGateway", namespaced=False), EGRESS_GATEWAYS)
 
 
 class Route(NamedTuple):
@@ -66,6 +64,18 @@ class Routing(NamedTuple):
         """What is behind the rule's external Subnet, if the Vpc routes only some networks through it. Otherwise empty."""
         return [] if any(route.is_egress for route in self.here) else destinations(self.here)
 
+    def behind_other_subnets(self, family: int) -> list[net.Network]:
+        """Return the networks that a Pod with an OvnFip reaches through other external Subnets, if it leaves by the rule's otherwise."""
+        return [*destinations(self.outward), *(self.neighbours if self.has_default_route(family) else ())]
+
+    def only_here(self) -> list[net.Network]:
+        """Return the rule's external Subnet and the networks behind it, without those of which a part is routed elsewhere."""
+        elsewhere = [*destinations(self.outward), *destinations(self.inward), *self.neighbours]
+        return [block for block in (*self.blocks, *destinations(self.here)) if not any(map(block.covers, elsewhere))]
+
+    def has_policy_up_to(self, priority: int) -> bool:
+        return any(policy.priority <= priority for policy in self.policies)
+
     def rerouted_to(self, family: int, *, here: bool) -> list[net.Address]:
         """The next hops of the Vpc's policies that apply to every destination: in the rule's external Subnet, or all others."""
         ways_out = (policy for policy in self.policies if policy.action == "reroute" and not _NAMES_DESTINATION.search(policy.match))
@@ -88,6 +98,24 @@ def routing_of(name: str, external: Subnet, target: Subnet | None, view: View, c
 
 def has_gateways(vpc: str, view: View) -> bool:
     return any(any(view.scan(kind, "egress path of", vpc)) for kind in GATEWAYS)
+
+
+def routes_without_snat(vpc: str, subnet: Subnet, view: View, cluster: ClusterConfig) -> bool:
+    """Say whether an egress gateway carries traffic of *subnet* with the Pods' own addresses."""
+    policies = []
+    for name in (vpc, "") if vpc == cluster.router else (vpc,):
+        for gateway in view.scan(EGRESS_GATEWAYS, "egress path of", name):
+            policies += gateway.spec.policies
+    routed = (policy for policy in policies if not policy.snat)
+    return any(subnet.metadata.name in policy.subnets or _overlaps(policy.ip_blocks, subnet) for policy in routed)
+
+
+def _overlaps(blocks: Sequence[str], subnet: Subnet) -> bool:
+    for text in blocks:
+        with suppress(ValueError):  # the gateway's plugin reports it
+            if any(map(net.block_of(text).overlaps, subnet.blocks)):
+                return True
+    return False
 
 
 def destinations(routes: Sequence[Route]) -> list[net.Network]:

@@ -121,6 +121,7 @@ def answer(cluster: FakeCluster, question: str, change: Change = lambda network:
         ("default/till default/desk", "pod/default/desk", "10.6.0.10"),
         ("10.7.0.99 default/desk:8080", "pod/default/desk", "10.7.0.99"),
         (f"{FAR} 10.5.204.10", "pod/default/first", FAR),
+        ("10.6.0.99 10.5.204.10:8080", "pod/default/first", "10.6.0.99"),
         (f"{FAR} 10.5.204.12:80", "pod/default/port", FAR),
         ("10.6.0.99 10.6.0.11:8080", "pod/default/second", "10.6.0.99"),
         ("default/plain 10.5.204.10:8080", "pod/default/first", "10.5.204.13"),

@@ -260,6 +260,27 @@ async def test_replies_leave_where_the_request_came_in(site: Site) -> None:
         assert {source.rpartition(".")[0] for source in on_wire[name]} - {"198.51.100", ""} == {f"10.5.{number}"}
 
 
+@pytest.mark.on_demand
+async def test_an_ovnfip_answers_a_network_behind_another_external_subnet(site: Site) -> None:
+    live, fip, shared = site.live, outside("external", 150), outside("public", 151)
+    ends = zip(("0.0.0.0/0", "::/0", *FAR), (*outside("external", 254), *outside("public", 254)), strict=True)
+    routes = [{"cidr": cidr, "nextHopIP": hop} for cidr, hop in ends]
+    await live.apply(
+        manifest("Vpc", "blue", enableExternal=True, extraExternalSubnets=["public"], staticRoutes=routes),
+        manifest("Subnet", "inside", vpc="blue", cidrBlock="10.66.0.0/24,fd00:66::/64"),
+    )
+    await site.start("inside", 66, web=5)
+    await live.apply(
+        *(address("fip", "external", 150), manifest("OvnFip", "fip", ovnEip="fip", ipName="web.d")),
+        *(address("shared", "public", 151), manifest("OvnSnatRule", "shared", ovnEip="shared", vpcSubnet="inside")),
+    )
+    assert await site.ask("far", fip) == seen("web", FAR)
+    await live.ovn.restart()
+    await live.settled()
+    assert await site.ask("far", fip) == seen("web", FAR)
+    assert await site.ask("web", FAR) == seen("far", shared)
+
+
 async def test_neighbours_learn_the_new_mac_of_an_ipv6_address(site: Site) -> None:
     live, fip, router = site.live, outside("external", 150)[1:], site.live.spaces["router"].rpartition("/")[2]
     sh("ip", "netns", "exec", router, "sysctl", "-qw", "net.ipv6.neigh.external.base_reachable_time_ms=3600000")  # as in hardware routers

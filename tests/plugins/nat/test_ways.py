@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from typing import Any
 
 import pytest
@@ -95,10 +96,22 @@ def test_what_the_author_of_the_vpc_says_of_a_destination_holds(cluster: FakeClu
     closed = {"priority": 100, "match": "ip4.dst == 203.0.113.0/24", "action": "drop"}
     cluster.apply(manifest("Vpc", "blue", staticRoutes=routes, policyRoutes=[closed]), fip(ovnEip="public"))
     assert [leaves(cluster, to) for to in (FAR, "192.168.0.1", "172.16.0.1", "203.0.113.1")] == ["public", "b.shop", "external", ""]
-    assert "hosts in 172.16.0.0/12 get no reply" in note(cluster, "f")
     cluster.apply(manifest("Vpc", "blue", staticRoutes=[DEFAULT, {"cidr": "172.16.0.0/12", "nextHopIP": PUBLIC_GATEWAY}]))
     assert [leaves(cluster, to) for to in (FAR, "172.16.0.1")] == ["external", "public"]
+    assert "no reply" not in note(cluster, "f")
+
+
+def test_only_a_pod_in_the_overlay_answers_clients_that_routes_lead_elsewhere(cluster: FakeCluster) -> None:
+    private = {"cidr": "172.16.0.0/12", "nextHopIP": PUBLIC_GATEWAY}
+    cluster.apply(manifest("Vpc", "blue", staticRoutes=[DEFAULT, private]), manifest("Vip", "v", subnet="blue-1"))
+    before = set(cluster.rows("Logical_Router_Port"))
+    cluster.apply(fip())
+    assert "no reply" not in note(cluster, "f") and "fip@blue-1@external" in cluster.rows("Logical_Router_Port")
+    cluster.apply(fip(ipType="vip", ipName="v"))
+    assert "hosts in 172.16.0.0/12, 10.5.205.0/24 get no reply" in note(cluster, "f")
+    cluster.apply(fip(ovnEip="public", ipType="vip", ipName="v"))
     assert "routes only 172.16.0.0/12 through it" in note(cluster, "f")
+    assert set(cluster.rows("Logical_Router_Port")) == before and not cluster.rows("Static_MAC_Binding")
 
 
 def test_of_two_addresses_the_one_with_the_default_route_gets_the_replies(cluster: FakeCluster) -> None:
@@ -207,7 +220,7 @@ def test_a_port_that_is_forwarded_from_two_subnets_is_named_by_both(cluster: Fak
     assert "OvnDnatRule d leads to port 8080/tcp of the same Pod from Subnet public" in note(cluster, "web")
     assert "replies from port 8080/tcp leave through Subnet external, because of RouterLBRule web" in note(cluster, "f")
     cluster.apply(rule(selector=[], endpoints=[B]))
-    assert not any(note(cluster, name) for name in ("d", "web", "f")) and not cluster.failures
+    assert not any("repl" in note(cluster, name) for name in ("d", "web", "f")) and not cluster.failures
 
 
 def test_subnets_without_load_balancers_are_named(cluster: FakeCluster) -> None:
@@ -260,3 +273,27 @@ def test_a_router_lb_rule_is_not_balanced_on_a_vlan_without_a_router_port(cluste
     groups = cluster.rows("Load_Balancer_Group")
     assert groups["routed-blue"]["load_balancer"] and not groups["cluster-blue"]["load_balancer"]
     assert cluster.rows("Logical_Switch")["lab"]["load_balancer_group"] == {groups["cluster-blue"].uuid}
+
+
+def unknown_sets(cluster: FakeCluster) -> set[str]:
+    """Return the address sets of guards that an ACL names, and that are not there."""
+    matches = " ".join(row["match"] for row in cluster.rows("ACL").values())
+    return set(re.findall(r"\$((?:not_routed|untranslated)\S+)", matches)) - cluster.rows("Address_Set").keys()
+
+
+def test_the_guards_of_former_rules_name_no_set_that_has_gone_with_the_external_port(cluster: FakeCluster) -> None:
+    cluster.apply(fip())
+    cluster.delete(OVN_FIPS, "f")
+    cluster.apply(manifest("Vpc", "blue", enableExternal=False))
+    for _ in range(12):
+        assert not unknown_sets(cluster)
+        cluster.elapse(100)
+    assert not any(name.startswith(("not_routed.", "untranslated.")) for name in cluster.rows("Address_Set"))
+
+
+def test_no_guard_is_for_a_family_that_its_external_subnet_lacks(cluster: FakeCluster) -> None:
+    both = subnet("both", "10.5.206.0/24,fd00:206::/64", "both", gateway="10.5.206.254,fd00:206::254", namespaces=[])
+    cluster.apply(vlan("both", 206), both, manifest("Vpc", "blue", extraExternalSubnets=["both"]), eip("both", externalSubnet="both"))
+    cluster.apply(manifest("Subnet", "blue-6", vpc="blue", cidrBlock="fd00:80::/64"))
+    cluster.apply(dnat(ovnEip="both", ipName="", vpc="blue", v6Ip="fd00:80::9"))
+    assert not cluster.failures and not unknown_sets(cluster)
