@@ -31,6 +31,8 @@ MORE_TESTS = (
     "tests/agent/test_interfaces.py",
     "tests/functional/nat/test_ways.py",
     "tests/functional/nat/test_first_packets.py",
+    "tests/functional/nat/test_echo_identifiers.py",
+    "tests/functional/gateway/test_routed_in.py",
     "tests/functional/flows/test_sampling.py",
 )
 LOCKS = (CHECKOUT / "deploy/image/python.txt", HERE / "locks/guest.txt")
