@@ -102,6 +102,8 @@ class EgressGatewayPlugin(Plugin):
         errors = [error for error in dict.fromkeys([*decision.messages, *view.errors_of(key), *view.warnings_of(key)]) if error != note]
         replicas = replicas_of(decision.setup, view, self.cluster) if decision.setup else []
         waiting = list(statuses.waiting_for(decision.setup, replicas, self._image(obj, view), view)) if decision.setup else []
+        if decision.setup and waiting:
+            waiting += statuses.broken_connections(decision.setup, replicas)
         notes = [decision.setup.note if decision.setup else "", *(replica.filtered_by for replica in replicas[:1])]
         if (setup := decision.setup) and setup.vpc != self.cluster.router:  # the default Vpc reaches nodes without the gateway
             notes += (why_own_node_is_unreachable(replica.pod, setup.external, view) for replica in replicas[:1])

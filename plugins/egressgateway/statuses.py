@@ -69,6 +69,13 @@ def waiting_for(setup: Setup, replicas: Sequence[Replica], image: str, view: Vie
         yield f"{existing.status.ready_replicas} of {wanted} Pods are connected to a BGP neighbour; see their logs"
 
 
+def broken_connections(setup: Setup, replicas: Sequence[Replica]) -> Iterator[str]:
+    """Yield what it costs that the replicas are changing."""
+    translates = bool(setup.translated or setup.spec.selectors)
+    if translates and len(replicas) > 1 and active_replicas(replicas):
+        yield "connections with SNAT that move to another replica have to be opened again"
+
+
 def describe(setup: Setup, replicas: Sequence[Replica]) -> Iterator[str]:
     for sources, how in ((setup.translated, "with a replica's external address"), (setup.routed, "with its own address")):
         if sources:

@@ -10,10 +10,11 @@ from typing import NamedTuple
 
 import structlog
 
-from ovnloom.plugins.encryption import switch
+from ovnloom.plugins.encryption import switch, wireguard
 from ovnloom.plugins.encryption.kernel import ROUTING_TABLE
 from ovnloom.plugins.encryption.mesh import GRACE, MAX_PAUSE, Mesh, Outcome, switch_folder
 from ovnloom.plugins.encryption.model import DEVICE_PREFIX, ROTATE_KEY, TUNNEL_MODE, WIREGUARD_KEYS
+from ovnloom.plugins.encryption.older_pods import warn_older_pods
 from ovnloom.plugins.encryption.rules import BRIDGE, TABLE
 from ovnloom.plugins.encryption.settings import EncryptionConfig
 from ovnloom.plugins.encryption.trust import Claim
@@ -28,6 +29,10 @@ log = structlog.get_logger()
 OVERHEAD = "80,100"  # bytes with IPv4 and IPv6: the headers of IP, UDP and WireGuard (60, 80), and padding to a multiple of 16
 DEBOUNCE = 0.05  # seconds: changes come in bursts
 PEERS_PER_EVENT = 3
+IN_USERSPACE = (
+    "this kernel has no WireGuard, so nothing reaches other nodes while this node's Pod of kube-ovn-wireguard restarts, as in an upgrade; "
+    "use a kernel with WireGuard, or drain the node first"
+)
 REPEAT_AFTER = 30 * 60  # seconds: Events expire after an hour
 
 
@@ -77,6 +82,7 @@ class EncryptionAgent(Plugin):
             async with asyncio.TaskGroup() as tasks:
                 tasks.create_task(switch.watch(switch_folder(), worker.host_changed))
                 tasks.create_task(worker.follow_nodes())
+                tasks.create_task(warn_older_pods(context, switch_folder()))
                 while True:
                     self._outcome = await worker.next_pass() or self._outcome
 
@@ -90,6 +96,7 @@ class _Worker:
         self._state: switch.SwitchState | None = None
         self._woken, self._full_resync, self._due = asyncio.Event(), True, time.time() + MAX_PAUSE
         self._failures, self._failing_since = 0, 0.0
+        self._has_checked_kernel = False
         self._warned: dict[str, tuple[str, float]] = {}  # by reason: the last message, and when
 
     def host_changed(self) -> None:
@@ -130,10 +137,17 @@ class _Worker:
             )
             self._due, problem = outcome.due, outcome.problem
             await self._publish(outcome, own, inputs.label)
+            if not problem and not self._has_checked_kernel:
+                await self._check_kernel()
         except (OSError, Retry) as error:
             problem = str(error)
         self._report(problem, outcome)
         return outcome
+
+    async def _check_kernel(self) -> None:
+        if await asyncio.to_thread(wireguard.is_in_userspace):
+            self._context.warn(NODES, self._node, IN_USERSPACE, "NoKernelWireGuard")
+        self._has_checked_kernel = True
 
     async def _publish(self, outcome: Outcome, own: Claim, present_label: str) -> None:
         """Raises ``Retry``."""

@@ -42,6 +42,12 @@ def ensure_devices() -> None:
                 node.set_link(NodeLink(device.name, mtu=MTU))
 
 
+def is_in_userspace() -> bool:
+    """Say whether wireguard-go has made the devices. Raises ``OSError``."""
+    with kernel.of_node() as node:
+        return any(node.devices[device.name].kind == "tun" for device in DEVICES if device.name in node.devices)
+
+
 def read() -> dict[Device, DeviceState]:
     """Raises ``OSError``, also if a device is missing."""
     by_name, states = {device.name: device for device in DEVICES}, dict[Device, DeviceState]()

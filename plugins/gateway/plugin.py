@@ -22,9 +22,11 @@ from ovnloom.sdk import (
     Contribution,
     Invalid,
     Kind,
+    Level,
     Object,
     Plugin,
     Pod,
+    Problem,
     Subnet,
     View,
     Warn,
@@ -35,7 +37,7 @@ from ovnloom.sdk import (
     reserve_priority,
     shown,
 )
-from ovnloom.sdk.names import CHASSIS, ROUTED
+from ovnloom.sdk.names import CHASSIS, ROUTED, SUBMARINER_GATEWAY
 from ovnloom.sdk.ovn import southbound_of_environment
 from ovnloom.sdk.replies import return_paths
 from ovnloom.sdk.uplinks import has_lost_default_route
@@ -44,6 +46,7 @@ EGRESS_PRIORITY = reserve_priority("Logical_Router_Policy", 29000, "the egress p
 TO_HOSTS_PRIORITY = reserve_priority("Logical_Router_Policy", 29405, "to hosts on a VLAN, from pods that leave by chosen nodes")
 POD_EGRESS_PRIORITY = reserve_priority("Logical_Router_Policy", 29250, "the egress path of one pod")
 POD_TO_HOSTS_PRIORITY = reserve_priority("Logical_Router_Policy", 29412, "to hosts on a VLAN, from a pod with its own egress path")
+MAX_NAMED = 3  # nodes in a message
 MAX_ECMP = 16  # active gateways of a Subnet; further ones are standby
 
 FIELDS = (
@@ -65,7 +68,8 @@ class GatewayPlugin(Plugin):
             "gateway type": lambda subnet: ["other"] if subnet.spec.gateway_type not in ("", "distributed") else [],
             "routing table": lambda subnet: [str(subnet.spec.policy_routing_table_id)] if subnet.spec.external_egress_gateway else [],
         }
-        return [replace(SUBNETS, indexes=indexes), CONDITIONED_NODES, PODS, IPS, model.VPCS]
+        node_indexes = {**CONDITIONED_NODES.indexes, "submariner": lambda node: [node.metadata.labels.get(SUBMARINER_GATEWAY, "")]}
+        return [replace(SUBNETS, indexes=indexes), replace(CONDITIONED_NODES, indexes=node_indexes), PODS, IPS, model.VPCS]
 
     @hookimpl
     def validate(self, obj: Object, view: View) -> Iterable[str]:
@@ -85,6 +89,8 @@ class GatewayPlugin(Plugin):
 
     @hookimpl
     def desired_state(self, obj: Object, view: View) -> Iterable[Contribution]:
+        if isinstance(obj, Subnet) and self._has_node_gateways(obj):
+            _note_submariner(obj, view)
         match obj:
             case Subnet() if obj.metadata.name == self.cluster.node_switch:
                 # Not before the defaults are written: they wait for all rows, this row waits for the switch, and the switch for them.
@@ -154,6 +160,7 @@ class GatewayPlugin(Plugin):
         gateways = self._gateways(subnet, view)
         if not gateways:  # none is there, or has its address yet
             return
+        _note_failed_gateways(gateways, view)
         yield from return_paths([subnet], view, self.cluster)
         ways = rows.WaysOut(self.cluster.router, EGRESS_PRIORITY, TO_HOSTS_PRIORITY, view.interconnected_blocks(self.cluster.router))
         if not model.has_several(subnet):
@@ -215,6 +222,22 @@ class GatewayPlugin(Plugin):
             yield rows.via_router(from_pod, hop, lease.subnet, vpc, POD_EGRESS_PRIORITY)
             if hosts := rows.to_blocks(family, view.interconnected_blocks(vpc)):
                 yield rows.via_router(f"{from_pod} && {hosts}", hop, lease.subnet, vpc, POD_TO_HOSTS_PRIORITY)
+
+
+def _note_failed_gateways(gateways: Iterable[Gateway], view: View) -> None:
+    """Say it in the Subnet's condition. Kubernetes has an Event for the Node."""
+    if failed := [gateway.node for gateway in gateways if not gateway.ready]:
+        names = ", ".join(failed[:MAX_NAMED]) + (" and others" if len(failed) > MAX_NAMED else "")
+        view.warn(Problem(f"gateway node {names} is not ready; connections that left through it have to be opened again", Level.WAITING))
+
+
+def _note_submariner(subnet: Subnet, view: View) -> None:
+    """Say in the Subnet's condition if its Pods do not see who asks their Services from other clusters."""
+    submariners = {node.metadata.name for node in view.select(CONDITIONED_NODES, "submariner", "true")}
+    own = {entry.name for entry in model.listed(subnet)}
+    if submariners and not (len(own) == 1 and own <= submariners):
+        message = "endpoints of Services see Submariner's gateway node instead of the Pods of other clusters"
+        view.warn(Problem(f"{message}; make that node the only spec.gatewayNode", Level.WAITING))
 
 
 def _missing_nodes(subnet: Subnet, view: View) -> Iterator[str]:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 from contextlib import suppress
+from itertools import chain
 
 import msgspec
 
@@ -11,7 +12,7 @@ from ovnloom.plugins.nat import load_balancer
 from ovnloom.plugins.nat.decision import Translation, decide, with_same_target
 from ovnloom.plugins.nat.placement import placement_of
 from ovnloom.plugins.nat.policies import target_subnets, ways_of
-from ovnloom.plugins.nat.routing import routing_of
+from ovnloom.plugins.nat.routing import routes_without_snat, routing_of
 from ovnloom.plugins.nat.rules import (
     OVN_DNAT_RULES,
     OVN_FIPS,
@@ -22,7 +23,7 @@ from ovnloom.plugins.nat.rules import (
     RouterLBRule,
     kind_and_name,
 )
-from ovnloom.sdk import NODES, PODS, ClusterConfig, Pod, View
+from ovnloom.sdk import NODES, PODS, SUBNETS, ClusterConfig, Pod, RowKey, Subnet, View, net
 from ovnloom.sdk.forwarded import (
     Forwarded,
     Rival,
@@ -33,7 +34,7 @@ from ovnloom.sdk.forwarded import (
     unserved_peers,
     unserved_pods,
 )
-from ovnloom.sdk.names import POD_MTU, ROUTES, USERSPACE_DATAPATH
+from ovnloom.sdk.names import BGP, POD_MTU, ROUTES, USERSPACE_DATAPATH
 from ovnloom.sdk.routes import external_subnets, untranslated_note
 from ovnloom.sdk.services import unchecked_endpoints
 
@@ -73,6 +74,9 @@ def _limits(translation: Translation, view: View, cluster: ClusterConfig) -> Ite
         yield from _limits_of_snat(translation, view, cluster)
     if isinstance(rule, OvnSnatRule) or _forwards_whole_address(translation):
         yield from _large_replies(translation, view)
+    if _forwards_whole_address(translation):
+        yield from _hidden_address(translation, view, cluster)
+        yield from _clients_without_snat(translation, view, cluster)
     yield from _shared_ports(translation, view, cluster)
     yield from _routes_of_target(translation, view)
     yield from _missing_health_checks(translation)
@@ -90,6 +94,46 @@ def _limits_of_snat(snat: Translation, view: View, cluster: ClusterConfig) -> It
         yield f"{address} leaves with the address of {kind_and_name(fip.rule)} instead"
     if snat.vpc != cluster.router:
         yield from _untranslated(snat, view, cluster)
+    if view.map_entries(RowKey("NB_Global", "."), "options").get("use_ct_inv_match") == "false":
+        yield "a late FIN or RST may leave with a Pod's address, because of asymmetricRouting of the plugin vpc; set that to false"
+
+
+def _hidden_address(fip: Translation, view: View, cluster: ClusterConfig) -> Iterator[str]:
+    """Yield a message if objects say that hosts are routed to the target's own address."""
+    subnet, pod = fip.target.subnet, _pod_of(fip, view)
+    if subnet is None:
+        return
+    announced = any(one.metadata.annotations.get(BGP, "") not in ("", "false") for one in (subnet, pod) if one)
+    routed = subnet.reached_by_nodes(cluster.router) and (announced or not subnet.spec.nat_outgoing)
+    if routed or routes_without_snat(fip.vpc, subnet, view, cluster):
+        yield "external hosts may get no reply at the target's own address, because this rule translates it; let them use the OvnEip"
+
+
+def _clients_without_snat(fip: Translation, view: View, cluster: ClusterConfig) -> Iterator[str]:
+    """In a custom Vpc the target would answer such a Pod directly, from another address than was asked."""
+    if fip.vpc == cluster.router:
+        return
+    external = fip.external.lease.subnet
+    for subnet in view.scan(SUBNETS, "vpc", fip.vpc):
+        if subnet.routed_by_vpc and not _has_snat(subnet, external, view, cluster):
+            yield (
+                f"Pods of Subnet {subnet.metadata.name} reach this address only with SNAT in Subnet {external}; "
+                "add an OvnSnatRule, or let them use the target's own address"
+            )
+            return
+
+
+def _has_snat(subnet: Subnet, external: str, view: View, cluster: ClusterConfig) -> bool:
+    """Say whether an OvnSnatRule translates a whole block of *subnet* in the Subnet *external*."""
+    by_name = view.scan(OVN_SNAT_RULES, "claim", f"subnet {subnet.metadata.name}")
+    for rule in chain(by_name, view.scan(OVN_SNAT_RULES, "block in", subnet.spec.vpc)):
+        snat = decide(rule, view, cluster).translation
+        if snat is None or snat.external.lease.subnet != external:
+            continue
+        for source in map(net.block_of, snat.target.blocks):
+            if any(map(source.covers, subnet.blocks)):
+                return True
+    return False
 
 
 def _missing_health_checks(translation: Translation) -> Iterator[str]:

@@ -258,11 +258,18 @@ def _versions(rule: R) -> list[R]:
     return [rule, previous] if previous else [rule]
 
 
+def _vpcs_of_blocks(rule: Rule) -> set[str]:
+    """Return the Vpcs in which *rule* translates a block of more than one address."""
+    snats = (version for version in _versions(rule) if isinstance(version, OvnSnatRule))
+    return {snat.spec.vpc for snat in snats if any("/" in block for block in snat.blocks)}
+
+
 # indexes of rules
 INDEXES = {
     "eip": lambda rule: {version.eip for version in _versions(rule)},
     "claim": lambda rule: {claim for version in _versions(rule) for claim in version.claims},
     "target": lambda rule: {target for version in _versions(rule) for target in version.targets},
+    "block in": _vpcs_of_blocks,
 }
 
 

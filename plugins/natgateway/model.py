@@ -8,14 +8,13 @@ import msgspec
 from msgspec.structs import replace
 
 from ovnloom.sdk import Crd, Field, Fields, Kind, Object, Status, formats, net
-from ovnloom.sdk.names import ANNOTATION, port_without_pod
+from ovnloom.sdk.names import ANNOTATION, BGP, port_without_pod
 from ovnloom.sdk.workloads import Toleration
 
 ACTIVE_POD = "ovnloom.io/active-pod"  # on an object with several Pods: the name of the one that serves
 GATEWAY_OF_POD = ANNOTATION + "vpc_nat_gw"  # on Pods: the name of their VpcNatGateway
 INITIALIZED = ANNOTATION + "vpc_nat_gw_init"  # on Pods: "true" when they have their rules. Kube-OVN's tools wait for it
 EIP_OF_RULE = ANNOTATION + "vpc_eip"  # on rules: the name of their IptablesEIP
-BGP = ANNOTATION + "bgp"
 DEFAULT_EXTERNAL_SUBNET = "ovn-vpc-external-network"
 INTERNAL, EXTERNAL = "eth0", "net1"  # the interfaces of a gateway's Pod
 FOR_EIP, FOR_GATEWAY = "EIP", "NATGW"

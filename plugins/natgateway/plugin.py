@@ -21,7 +21,6 @@ from ovnloom.plugins.natgateway import (
 )
 from ovnloom.plugins.natgateway.model import (
     ACTIVE_POD,
-    BGP,
     EIP_OF_RULE,
     EIPS,
     GATEWAY_OF_POD,
@@ -63,7 +62,7 @@ from ovnloom.sdk import (
     net,
 )
 from ovnloom.sdk.forwarded import PEERED_VPCS, SUBNETS_BY_BALANCING
-from ovnloom.sdk.names import ANNOTATION, LONGEST_LABEL, NO_ATTACHMENT, truncate_with_hash
+from ovnloom.sdk.names import ANNOTATION, BGP, LONGEST_LABEL, NO_ATTACHMENT, truncate_with_hash
 from ovnloom.sdk.routes import ROUTED_VPCS
 from ovnloom.sdk.service_ranges import SERVICE_CIDRS
 from ovnloom.sdk.uplinks import VLANS
@@ -172,6 +171,7 @@ class NatGatewayPlugin(Plugin):
         yield _labels(key, {"vpc": spec.vpc, "subnet": spec.subnet, "qos": policy})
         yield keep_valid_spec(key, gateway.applied)
         yield Annotations(key, {ACTIVE_POD: pods[0].name if pods else None})
+        replicas.warn_of_failover(obj, pods, view)
         if foreign := workload.foreign_kind(gateway, view):
             name = f"{foreign.kind} {spec.namespace}/{gateway.applied.workload_name}"
             view.warn(f"{name} is not ovnloom's and stays as it is; delete it, and ovnloom makes its own", "WorkloadExists")

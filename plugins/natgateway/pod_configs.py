@@ -10,7 +10,7 @@ from msgspec.structs import replace
 from ovnloom.plugins.natgateway import qos
 from ovnloom.plugins.natgateway.entries import EIP_PREFIX, GATEWAY_ENTRY, EipEntry, Entry, GatewayEntry, Route, RuleEntry
 from ovnloom.plugins.natgateway.gateways import VIA_VPC_ROUTER, Gateway
-from ovnloom.plugins.natgateway.model import BGP, EIPS, EXTERNAL, INITIALIZED, INTERNAL, IptablesEIP, family_of
+from ovnloom.plugins.natgateway.model import EIPS, EXTERNAL, INITIALIZED, INTERNAL, IptablesEIP, family_of
 from ovnloom.plugins.natgateway.replicas import Replica, holder_of_addresses
 from ovnloom.plugins.natgateway.rows import internal_blocks
 from ovnloom.plugins.natgateway.rules import RULES, NatMapping, Rule, rules_of_gateway
@@ -30,7 +30,7 @@ from ovnloom.sdk import (
     pod_config,
 )
 from ovnloom.sdk.forwarded import narrow_subnets
-from ovnloom.sdk.names import CONFIGURED_BY, in_ovn
+from ovnloom.sdk.names import BGP, CONFIGURED_BY, in_ovn
 from ovnloom.sdk.service_ranges import service_ranges
 
 DEFAULT_ROUTES = {4: "0.0.0.0/0", 6: "::/0"}

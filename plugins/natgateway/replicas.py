@@ -6,7 +6,7 @@ from collections.abc import Iterable, Sequence
 from typing import NamedTuple
 
 from ovnloom.plugins.natgateway.gateways import Gateway
-from ovnloom.plugins.natgateway.model import ACTIVE_POD, GATEWAY_OF_POD
+from ovnloom.plugins.natgateway.model import ACTIVE_POD, GATEWAY_OF_POD, VpcNatGateway
 from ovnloom.sdk import CONDITIONED_NODES, PODS, AddressLease, Pod, View, older_first
 from ovnloom.sdk.names import CHASSIS
 from ovnloom.sdk.uplinks import switch_restarts, why_pod_is_cut_off
@@ -72,6 +72,13 @@ def replicas_of(gateway: Gateway, view: View) -> Sequence[Replica]:
         return health, not chosen_by_ovn, replica.name != current, older_first(replica.pod)
 
     return sorted(replicas, key=rank)
+
+
+def warn_of_failover(gateway: VpcNatGateway, replicas: Sequence[Replica], view: View) -> None:
+    """Emit an Event when another Pod takes over from one that has served."""
+    former = gateway.status.active_pod
+    if replicas and former and former == gateway.metadata.annotations.get(ACTIVE_POD) and former != replicas[0].name:
+        view.warn(f"Pod {replicas[0].name} takes over from Pod {former}; only the connections of IptablesFIPRules go on", "Failover")
 
 
 def holder_of_addresses(replicas: Sequence[Replica]) -> Replica | None:

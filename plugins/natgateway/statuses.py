@@ -79,6 +79,8 @@ def _gateway_notes(gateway: Gateway, replicas: Sequence[Replica], view: View) ->
     if serving < gateway.spec.replicas:
         yield f"{serving} of {gateway.spec.replicas} replicas can serve"
         yield from (replica.why_cut_off for replica in replicas)
+    for node in dict.fromkeys(replica.pod.spec.node_name for replica in replicas[1:] if not replica.node_ready):
+        yield f"if node {node} still runs, it may answer for the EIPs too; restore its path to the API server, or turn it off"
     if replicas:
         active = replicas[0]
         yield active.filtered_by
@@ -140,19 +142,26 @@ def of_rule(rule: Rule, view: View, cluster: ClusterConfig) -> Mapping[str, obje
         problem = Invalid(f"{problem}. Until then the previous rule stays in effect, with {pairs}", reason=problem.reason)
     elif mapping:
         problem = _why_not_applied(mapping.gateway, *rule_entry(rule, mapping), view)
-    note = "; ".join(_bypasses(mapping.gateway, view, cluster)) if mapping and isinstance(rule, IptablesSnatRule) else ""
+    note = "; ".join(_bypasses(rule, mapping.gateway, view, cluster)) if mapping else ""
     return {**as_status(rule, mapping), **_readiness(key_of(kind_of(rule), rule), problem, view, note)}
 
 
-def _bypasses(name: str, view: View, cluster: ClusterConfig) -> Iterator[str]:
-    """Which egress traffic of its Vpc does not get to the gateway *name*."""
+def _bypasses(rule: Rule, name: str, view: View, cluster: ClusterConfig) -> Iterator[str]:
+    """Which traffic of its Vpc that concerns *rule* does not get to the gateway *name*."""
     gateway = view.get(GATEWAYS, name)
     spec = applied_spec(gateway) if gateway else None
     if not spec or spec.internal_subnets or spec.internal_cidrs or not (vpc := view.get(ROUTED_VPCS, spec.vpc)):
         return
     hops = ",".join([*(route.next_hop_ip for route in vpc.spec.static_routes), *(policy.next_hop_ip for policy in vpc.spec.policy_routes)])
     own = addresses_in(spec.lan_ip) if spec.lan_ip else ()
-    if not any(net.is_address(hop) and str(net.address(hop)) in own for hop in map(str.strip, hops.split(","))):
+    is_routed = any(net.is_address(hop) and str(net.address(hop)) in own for hop in map(str.strip, hops.split(",")))
+    if not isinstance(rule, IptablesSnatRule):
+        if not is_routed and spec.vpc != cluster.router:
+            yield (
+                f"Pods of Vpc {spec.vpc}, the target too, reach this address only with SNAT in Subnet {spec.external_subnet}; "
+                f"route them through gateway {name}, or let them use the target's own address"
+            )
+    elif not is_routed:
         yield (
             f"no route of Vpc {spec.vpc} leads to spec.lanIp of gateway {name}; "
             "add one to the Vpc's spec.staticRoutes, or list the sources in the gateway's spec.internalSubnets"

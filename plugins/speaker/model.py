@@ -10,10 +10,9 @@ from collections.abc import Callable, Iterable, Iterator
 import msgspec
 
 from ovnloom.sdk.kubernetes import Kind, Object
-from ovnloom.sdk.names import ALLOW_ROUTES, ANNOTATION, OWNER_UID, RETIRING_BLOCKS, in_ovn, machine_of, pod_or_vm_uid
+from ovnloom.sdk.names import ALLOW_ROUTES, ANNOTATION, BGP, OWNER_UID, RETIRING_BLOCKS, in_ovn, machine_of, pod_or_vm_uid
 from ovnloom.sdk.net import Network, gateways_by_block, is_address, literal, network, networks
 
-BGP = ANNOTATION + "bgp"
 GATEWAY_NAME = ANNOTATION + "vpc-nat-gw-name"  # label of an IptablesEIP
 CLUSTER, LOCAL = "cluster", "local"
 ANNOUNCEMENT_MODES = {"true": CLUSTER, CLUSTER: CLUSTER, LOCAL: LOCAL, "false": "", "": ""}

@@ -13,7 +13,7 @@ from typing import Annotated, Optional
 from typer import Option
 
 from ovnloom.plugins.speaker.announcer import SpeakerLocation
-from ovnloom.plugins.speaker.model import ANNOUNCEMENT_MODES, BGP, CLUSTER, MOST_OF_POD, SERVICES, Service, fewer
+from ovnloom.plugins.speaker.model import ANNOUNCEMENT_MODES, CLUSTER, MOST_OF_POD, SERVICES, Service, fewer
 from ovnloom.plugins.speaker.settings import SpeakerConfig
 from ovnloom.sdk import (
     NAMESPACES,
@@ -22,9 +22,11 @@ from ovnloom.sdk import (
     ConfigError,
     Contribution,
     Kind,
+    Level,
     Object,
     Plugin,
     Pod,
+    Problem,
     Subnet,
     View,
     Wrong,
@@ -33,10 +35,12 @@ from ovnloom.sdk import (
     shown,
 )
 from ovnloom.sdk.commands import BindLocalIp, Kubeconfig, LogLevel, SecureServing, go_on_as, own_addresses
-from ovnloom.sdk.names import ALLOW_ROUTES, LOGICAL_SWITCH, in_ovn
+from ovnloom.sdk.names import ALLOW_ROUTES, BGP, LOGICAL_SWITCH, in_ovn
 from ovnloom.sdk.tenants import NOT_ALLOWED, strict
 
 register_limit("Pod", "IP objects", "addresses that routers are told", MOST_OF_POD)
+
+ROUTED_UDP = f"annotation {BGP}: with natOutgoing, UDP by other nodes than the pod's gets no reply; write local, or turn it off"
 
 
 class SpeakerPlugin(Plugin):
@@ -54,6 +58,8 @@ class SpeakerPlugin(Plugin):
             for subnet in dict.fromkeys(pod_lease.subnet for pod_lease in view.leases(obj) if pod_lease.in_ovn):
                 for message in self._not_allowed(obj, [subnet], view):
                     view.warn(message, NOT_ALLOWED)
+        if isinstance(obj, Subnet) and _loses_udp_replies(obj) and obj.reached_by_nodes(self.cluster.router):
+            view.warn(Problem(ROUTED_UDP, Level.WAITING))  # in its condition
         if isinstance(obj, Service):
             for message in self._service_not_allowed(obj, view):
                 view.warn(message, NOT_ALLOWED)
@@ -68,8 +74,8 @@ class SpeakerPlugin(Plugin):
             yield f"annotation {BGP}: nodes have no way to pods of Vpc {shown(obj.spec.vpc)}, so nothing is announced"
         elif isinstance(obj, Subnet) and ANNOUNCEMENT_MODES[mode] and not in_ovn(obj.spec.provider):
             yield f"annotation {BGP}: nodes have no way to the network {shown(obj.spec.provider)}, so nothing is announced"
-        elif isinstance(obj, Subnet) and ANNOUNCEMENT_MODES[mode] == CLUSTER and obj.spec.nat_outgoing:
-            yield f"annotation {BGP}: with natOutgoing, connections by other nodes than the pod's break; write local, or turn it off"
+        elif isinstance(obj, Subnet) and _loses_udp_replies(obj):
+            yield ROUTED_UDP
         elif isinstance(obj, Pod) and mode:
             yield from self._not_allowed(obj, self._subnets(obj, view), view)
         elif isinstance(obj, Service):
@@ -153,3 +159,7 @@ class SpeakerPlugin(Plugin):
             f"annotation {BGP}: {said} does not count in Subnet {names}, which announces less, and the users of this cluster distrust each "
             f'other; the cluster\'s owner can annotate the Subnet, or Namespace {name} with {ALLOW_ROUTES}: "true"'
         )
+
+
+def _loses_udp_replies(subnet: Subnet) -> bool:
+    return subnet.spec.nat_outgoing and ANNOUNCEMENT_MODES.get(subnet.metadata.annotations.get(BGP, "")) == CLUSTER

@@ -15,6 +15,7 @@ from ovnloom.plugins.subnet import (
     growth,
     kept,
     machines,
+    migrations,
     model,
     mtu,
     networks,
@@ -225,6 +226,7 @@ class SubnetPlugin(Plugin):
         if errors:
             valid = ready = "ValidateLogicalSwitchFailed"
         notes = [*self.unsupported.ignored(obj), *(f"the Subnet {note}" for note in _about_former_blocks(obj, view))]
+        notes += [note for note in view.warnings_of(key_of(SUBNETS, obj)) if note not in notes]
         wanted: dict[str, object] = {
             "conditions": [
                 condition("Validated", not errors, valid, "; ".join(errors)),
@@ -429,6 +431,8 @@ class SubnetPlugin(Plugin):
                 continue
             subnet = model.completed(applied, self.cluster.router).as_seen_from(lease.addresses)
             pod_there = pod_in_network(pod, lease.provider)
+            if number == 0 and lease.in_ovn:
+                migrations.warn_of_broken_connections(pod, subnet, self.cluster.router, view)
             try:
                 self._check_attachment(pod_there, lease, subnet, view)
             except Invalid as invalid:

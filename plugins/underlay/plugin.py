@@ -8,7 +8,7 @@ from typing import Any
 
 from msgspec.structs import replace as replace_struct
 
-from ovnloom.plugins.underlay import explain, rows
+from ovnloom.plugins.underlay import explain, mtu, rows
 from ovnloom.plugins.underlay.model import (
     PROVIDER_NETWORKS,
     SERVICES,
@@ -232,6 +232,7 @@ class UnderlayPlugin(Plugin):
         if subnet.metadata.deletion_timestamp and not view.addresses_in_use(name):
             return
         yield rows.localnet(applied, vlan)
+        mtu.note_smaller_mtu(applied, vlan.network, view)
         if applied.spec.private:
             _warn_of_shared_cidr(applied, subnet.spec.vlan, view)
         lease = view.lease(interconnection_port(applied.spec.vpc, name))
@@ -291,6 +292,7 @@ class UnderlayPlugin(Plugin):
                 node = view.get(NODES, pod.spec.node_name)
                 if node and (problem := report_of(node, vlan.network).carrier_problem):
                     view.warn(f"the pod is cut off from the physical network: on node {pod.spec.node_name}, {problem}", "NoCarrier")
+                mtu.warn_machine(pod, subnet, vlan.network, view)
                 annotations |= {
                     annotation_for(lease.provider, VLAN_ID): str(vlan.tag),
                     annotation_for(lease.provider, PROVIDER_NETWORK): vlan.network,

@@ -193,6 +193,19 @@ def contributions(external_port: ExternalPort, vpc: Vpc, view: View) -> Iterator
         yield from _rows(external_port, lease, gateway_nodes, options)
         yield from _too_big_policies(external_port, lease) if options else ()
         yield from _after_failover(external_port, view)
+        _warn_of_second_gateway(external_port, gateway_nodes, view)
+
+
+def _warn_of_second_gateway(external_port: ExternalPort, gateway_nodes: Sequence[Gateway], view: View) -> None:
+    """Emit an Event when the only gateway of a port in use is joined by another. OVN uses neither until their BFD session is up."""
+    name = external_port.name
+    former = [gateway for gateway in gateway_nodes if view.row_uuid(RowKey("Gateway_Chassis", f"{name}-{gateway.chassis}"))]
+    if len(former) == 1 < len(gateway_nodes) and view.hosting_chassis(name):
+        view.warn(
+            f"traffic through Subnet {external_port.subnet.metadata.name} stops for about a second, until node {former[0].node} and the "
+            "new gateway node monitor each other; with three gateway nodes, one can leave and return without that",
+            "GatewayAdded",
+        )
 
 
 def _after_failover(external_port: ExternalPort, view: View) -> Iterator[MapEntries]:

@@ -22,6 +22,7 @@ from ovnloom.plugins.vpc.external import ExternalPort
 from ovnloom.plugins.vpc.fields import FIELDS
 from ovnloom.plugins.vpc.ineffective import ineffective_fields, one_way_reroutes, overruled_drops
 from ovnloom.plugins.vpc.model import OVN_EIPS, PROVIDER_NETWORKS, VPCS, Vpc
+from ovnloom.plugins.vpc.notes import notes_of, overruled_routes
 from ovnloom.plugins.vpc.settings import VpcConfig
 from ovnloom.sdk import (
     CONDITIONED_NODES,
@@ -149,6 +150,7 @@ class VpcPlugin(Plugin):
         has_router = bool(view.row_uuid(RowKey("Logical_Router", name)))
         if obj.is_unmanaged and not has_router:
             problems.append(f"the logical router {name} does not exist: {UNMANAGED}")
+        notes = [] if has_errors or obj.is_unmanaged or self._problems(obj) else notes_of(obj, self.cluster, view)
         return {
             "standby": has_router,
             "default": is_default,
@@ -159,7 +161,7 @@ class VpcPlugin(Plugin):
             "enableExternal": bool(external_subnets),
             "enableBfd": bool(external_subnets) and obj.spec.enable_bfd,
             "extraExternalSubnets": [subnet for subnet in external_subnets if subnet in obj.spec.extra_external_subnets],
-            "conditions": [*map(Problem, problems)],
+            "conditions": [*map(Problem, problems), *notes],
         }
 
     @hookimpl
@@ -170,6 +172,7 @@ class VpcPlugin(Plugin):
     def admission_warnings(self, obj: Object, view: View) -> Iterable[str]:
         if isinstance(obj, Vpc):
             yield from self._ineffective_fields(obj, view)
+            yield from () if self._problems(obj) else overruled_routes(obj, self.cluster, view)
             if obj.is_unmanaged:
                 yield f"ovnloom neither creates nor configures the logical router {obj.metadata.name}: {UNMANAGED}"
 

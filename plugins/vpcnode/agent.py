@@ -10,9 +10,10 @@ from collections.abc import Iterable, Iterator
 
 from ovnloom.plugins.vpcnode.model import PORT_MAC, device_name, node_port_name
 from ovnloom.plugins.vpcnode.settings import VpcNodeConfig
+from ovnloom.plugins.vpcnode.twins import warn_of_twins
 from ovnloom.sdk import NODES, SUBNETS, Kind, Object, Plugin, Pod, View, hookimpl, net
 from ovnloom.sdk.names import IP_ADDRESS, LOGICAL_SWITCH, REACHED_THROUGH_NODE, VENDOR
-from ovnloom.sdk.node import BRIDGE, Forwarded, HostState, Link, NftRule, NftSet, OvsPort, Route, Sysctl
+from ovnloom.sdk.node import BRIDGE, Forwarded, HostState, Link, NftRule, NftSet, NodeWorker, OvsPort, Route, Sysctl
 
 FILTER_PRIORITY, MASQUERADE_PRIORITY = 50, 400
 DEVICE_PATTERN = "vpc-*"
@@ -24,6 +25,10 @@ class VpcNodeAgent(Plugin):
     @hookimpl
     def node_kinds(self) -> Iterable[Kind[Object]]:
         return [SUBNETS]
+
+    @hookimpl
+    def node_workers(self) -> Iterable[NodeWorker]:
+        return [warn_of_twins]
 
     @hookimpl
     def pod_state(self, pod: Pod, view: View) -> Iterable[HostState]:

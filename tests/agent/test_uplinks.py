@@ -151,7 +151,7 @@ async def test_the_bridge_follows_the_mtu_of_the_nic(a_node: Node, a_wire: Wire)
 async def test_a_kernel_without_the_filters_of_the_bypass(a_node: Node, a_wire: Wire, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(bypass, "_KIND", 99)  # the kernel refuses a qdisc without a kind
     async with running(a_node) as made:
-        await taken(made)
+        await taken(made, warning=takeover.NO_BYPASS.format(nic=OFFICE.nic))
         assert addresses("br-office") == OWN and not unreachable(a_wire)
         await given_back(made)
 

@@ -53,11 +53,11 @@ async def eventually(done: Callable[[], object], what: str) -> None:
     await asyncio.to_thread(wait, done, what, PATIENCE)
 
 
-async def taken(made: Uplinks, uplink: Uplink = OFFICE) -> None:
+async def taken(made: Uplinks, uplink: Uplink = OFFICE, warning: str = "") -> None:
     made.want([uplink])
     await until(made, lambda: uplink.network in made.reports)
     report = made.reports[uplink.network]
-    assert (report.nic, report.mtu, report.error, report.warning) == (uplink.nic, 1450, "", "")
+    assert (report.nic, report.mtu, report.error, report.warning) == (uplink.nic, 1450, "", warning)
 
 
 async def given_back(made: Uplinks) -> None:

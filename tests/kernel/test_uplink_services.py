@@ -358,6 +358,7 @@ async def test_a_bond_with_vlans_under_network_manager(a_node: Node, a_wire: Wir
                 assert not walk.gaps and not unreachable(a_wire, pairs)
                 sh("systemctl", "restart", "NetworkManager")  # it recreates the VLAN interface, so the agent starts over
                 await eventually(lambda: walk.steps.count("finish") == 2, "second takeover")
+                await until(made, lambda: "has recreated bond0.10" in made.reports["office"].warning)
                 assert not unreachable(a_wire, pairs) and "bond0.10" not in sh("ip", "link")
                 await eventually(lambda: "10.6.10.53" in RESOLV_CONF.read_text(), "name server")
                 await given_back(made)

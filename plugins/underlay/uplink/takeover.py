@@ -45,6 +45,10 @@ log = structlog.get_logger()
 PROBE_TIMEOUT = 7.0  # for gateways and API server to answer through the bridge, while ovs-vswitchd answers
 SLOWDOWN = 3  # they also get so many times as long as they took before the takeover, when they get so many times PROBE_TIMEOUT
 SWITCH_TIMEOUT = 60.0  # for ovs-vswitchd to apply a change of its database; the node is reachable meanwhile
+NO_BYPASS = (
+    "the node loses packets whenever {nic} moves into or out of the bridge, because it is a balance-alb bond or the kernel lacks "
+    "sch_ingress, cls_u32 or act_mirred; use another bond mode, or install these modules"
+)
 VSWITCHD_RECONNECT = 10.0  # for ovs-vswitchd to reconnect to a database that has restarted
 
 
@@ -157,6 +161,7 @@ class Takeover:
         if not bypassed:
             log.warning("uplink.no_bypass", nic=note.nic, reason="it is a balance-alb bond, or the kernel lacks clsact, u32 or mirred")
             await self.move(note)
+            note = self._saved(replace(note, warnings=(*note.warnings, NO_BYPASS.format(nic=note.nic))))
         await vswitchd.answers(self._switch, note.bridge)  # it has finished the pass in which it added the port
         self._step("switch", note.network)
         await in_thread(partial(_end_bypass, note, source, userspace))

@@ -63,6 +63,7 @@ class Uplinks:
         self._guards: dict[str, asyncio.Task[None]] = {}  # by network: each ends when the switch is lost
         self._leases: dict[str, dict[str, asyncio.Task[None]]] = {}  # by network and device
         self._lease_warnings: dict[tuple[str, str], str] = {}  # the same
+        self._interruptions: dict[str, str] = {}  # by network: why its NIC had to be taken over again
 
     def want(self, uplinks: Iterable[Uplink]) -> None:
         """Sets the desired uplinks. Until the first call, the existing ones are kept."""
@@ -152,6 +153,7 @@ class Uplinks:
         for network in self.reports.keys() - wanted.keys() - self._taken.keys() if wanted_is_known else ():
             await in_thread(partial(vlan.remove_created, self.reports.pop(network).nic))
             self._retries.pop(network, None)
+            self._interruptions.pop(network, None)
             self._carriers.forget(network)
             self.changes.changed()
 
@@ -242,6 +244,11 @@ class Uplinks:
         new_vlans = await in_thread(lambda: _missing_vlans(note, uplink))
         if new_vlans:
             log.info("uplink.vlans", nic=note.nic, vlans=new_vlans)
+            if recreated := [one.nic for one in note.vlan_notes if one.nic in new_vlans]:
+                self._interruptions[note.network] = (
+                    f"the host's network service has recreated {', '.join(recreated)}, so {note.nic} was taken over again, which "
+                    "interrupted the Pods; drain the node before that service restarts"
+                )
             return await self._give_back(note)  # it is taken over again at once, with them
         port = self._switch.ports.get(note.port_name)
         vlan_ids = trunks(uplink, note)
@@ -301,6 +308,8 @@ class Uplinks:
 
     def _ready_report(self, note: TakeoverNote, *, no_carrier: bool = False) -> UplinkReport:
         warnings = [*note.warnings, *(text for (network, _), text in self._lease_warnings.items() if text and network == note.network)]
+        if interruption := self._interruptions.get(note.network):
+            warnings.append(interruption)
         report = UplinkReport(note.nic, note.mtu, vlan_devices=frozenset(one.nic for one in note.vlan_notes), warning="; ".join(warnings))
         if not no_carrier:
             return report

@@ -12,7 +12,7 @@ from tests.e2e.paths.table import BY_NAT_GATEWAY, BY_ROUTER, CUSTOM_VPCS, EXTERN
 
 ROUTED_UDP = Limitation("routed-udp", request_arrives=True)
 NODE_TO_ROUTER_LB = Limitation("node-to-router-lb", request_arrives=True, warning="nodes get no reply")
-NAT_GATEWAY_HAIRPIN = Limitation("nat-gateway-hairpin", request_arrives=False)
+NAT_GATEWAY_HAIRPIN = Limitation("fip-client-without-snat", request_arrives=False, warning="only with SNAT")
 UNTRANSLATED_HAIRPIN = NAT_GATEWAY_HAIRPIN._replace(request_arrives=True)  # with IPv6, from the Pod's own address
 SNAT_LARGE_REPLY = Limitation("snat-large-reply", request_arrives=True, warning="UDP replies above")
 RECIRCULATION = Limitation("recirculation", request_arrives=False, warning="behind the NAT of another Vpc")

@@ -160,7 +160,7 @@ def source_seen_by_itself(site: Site, server: Server, way: WayIn) -> set[str]:
     if way in BY_NODE:
         return {*HAIRPIN, *site.node_addresses(server.pod.node), *site.node_addresses(site.front_node(server))}
     if way in BY_NAT_GATEWAY and server.target.place in CUSTOM_VPCS and server.target.way_out == WayOut.SECOND_EXTERNAL:
-        return set(server.pod.addresses.values())  # the limitation nat-gateway-hairpin
+        return set(server.pod.addresses.values())  # the limitation fip-client-without-snat
     if way in BY_NAT_GATEWAY:
         return {*server.front.values(), *(source for family in server.front for source in sources_seen_outside(site, server, family))}
     return set(server.front.values() if way in FLOATING and server.target.place in CUSTOM_VPCS else HAIRPIN)

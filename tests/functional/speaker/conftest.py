@@ -17,8 +17,9 @@ from ovnloom.core.kube.kinds import Node
 from ovnloom.core.kube.resource import Metadata
 from ovnloom.plugins.speaker import commands
 from ovnloom.plugins.speaker.commands import Options, Speaker, SpeakerLocation
-from ovnloom.plugins.speaker.model import BGP, Condition, Ip, IpSpec, Pod, PodSpec, PodStatus, Subnet, SubnetSpec, SubnetStatus
+from ovnloom.plugins.speaker.model import Condition, Ip, IpSpec, Pod, PodSpec, PodStatus, Subnet, SubnetSpec, SubnetStatus
 from ovnloom.plugins.speaker.settings import SpeakerConfig
+from ovnloom.sdk.names import BGP
 from tests.functional.speaker.routers import Bird, Frr, need_routers, remove, root, spaces, within
 
 P = BGP.removesuffix("bgp")

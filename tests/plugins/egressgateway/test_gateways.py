@@ -59,7 +59,8 @@ def monitors(cluster: FakeCluster) -> set[tuple[str, str]]:
 def test_only_replicas_that_answer_get_traffic() -> None:
     cluster, a, b = two_replicas(bfd=BFD, trafficPolicy="Local")
     assert hops(cluster) == [{a, b}], "while none answers, the monitor may be at fault"
-    assert message(cluster) == "; ".join(f"Pod {name} does not answer BFD from node n3 (if that lasts, delete the Pod)" for name in "ab")
+    silent = "; ".join(f"Pod {name} does not answer BFD from node n3 (if that lasts, delete the Pod)" for name in "ab")
+    assert message(cluster).startswith(silent)
     answer(cluster, "a")
     assert hops(cluster) == hops(cluster, 29150) == [{a}] and hops(cluster, family=6) == [{address(cluster, "a", 6)}]
     answer(cluster, "b")

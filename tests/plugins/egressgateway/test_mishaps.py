@@ -156,7 +156,7 @@ def test_copies_of_a_replica_get_only_so_many_sessions_and_addresses() -> None:
 def test_it_is_not_ready_before_the_spare_replicas_are_gone() -> None:
     cluster, _, _ = two_replicas()
     cluster.apply(gateway(replicas=1))
-    assert message(cluster) == "2 Pods run, and spec.replicas is 1"
+    assert message(cluster).startswith("2 Pods run, and spec.replicas is 1; connections with SNAT that move to another replica")
     cluster.delete(PODS, "b", TEAM)
     assert status(cluster)["ready"]
 

@@ -34,11 +34,11 @@ def test_the_node_of_the_pod_answers_if_it_has_the_network(cluster: FakeCluster)
     near, far = rows(cluster)[E1], rows(cluster)["10.5.204.103"]
     mac = cluster.get(OVN_EIPS, "e1").status.mac_address
     assert (near["external_mac"], near["logical_port"], near["options"]) == ({mac}, {"a.shop"}, {"stateless": "true"})
-    assert status(cluster, "f")["macAddress"] == mac and not why(cluster, "f")
+    assert status(cluster, "f")["macAddress"] == mac and "gateway node" not in why(cluster, "f")
     assert not far["external_mac"] and far["options"] == {"stateless": "false"}
     assert "a gateway node has the address: node n2 is not in ProviderNetwork net1" in why(cluster, "g")
     cluster.apply(node("n2", "192.0.2.2", labels={"net1.provider-network.kubernetes.io/ready": "true"}))
-    assert rows(cluster)["10.5.204.103"]["external_mac"] and not why(cluster, "g")
+    assert rows(cluster)["10.5.204.103"]["external_mac"] and "gateway node" not in why(cluster, "g")
     cluster.apply(node("n2", "192.0.2.2", annotations={report_key("net1", "no_carrier"): "true"}))
     assert not rows(cluster)["10.5.204.103"]["external_mac"] and "has no carrier" in why(cluster, "g")
 

@@ -11,13 +11,14 @@ from ovnloom.core.config import Config
 from ovnloom.core.plugin_host.loading import load
 from ovnloom.core.plugin_host.plugins import CONTROLLER
 from ovnloom.plugins.natgateway.agent import NatGatewayAgent
-from ovnloom.plugins.natgateway.model import BGP, EIPS, GATEWAYS, QOS_POLICIES
+from ovnloom.plugins.natgateway.model import EIPS, GATEWAYS, QOS_POLICIES
 from ovnloom.plugins.natgateway.rules import DNAT_RULES, FIP_RULES, SNAT_RULES
 from ovnloom.plugins.natgateway.settings import NatGatewayConfig
 from ovnloom.plugins.speaker.plugin import SpeakerPlugin
 from ovnloom.sdk import IPS, POD_CONFIGS, ClusterConfig, Kind
 from ovnloom.sdk.internal import pod_configs
 from ovnloom.sdk.internal.pod_values import checked_answer
+from ovnloom.sdk.names import BGP
 from ovnloom.sdk.node import NftElement, RateLimit
 from ovnloom.sdk.testing import FakeCluster, counts
 from tests.copies import built_once

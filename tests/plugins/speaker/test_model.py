@@ -13,7 +13,6 @@ from ovnloom import sdk
 from ovnloom.core.kube.resource import Metadata, OwnerReference, key_of
 from ovnloom.plugins.speaker.announcer import Announcer, SpeakerLocation
 from ovnloom.plugins.speaker.model import (
-    BGP,
     GATEWAY_NAME,
     IPS,
     MOST_OF_POD,
@@ -40,7 +39,7 @@ from ovnloom.plugins.speaker.settings import SpeakerConfig
 from ovnloom.plugins.subnet.plugin import SubnetPlugin
 from ovnloom.plugins.vpc.plugin import VpcPlugin
 from ovnloom.sdk import ClusterConfig
-from ovnloom.sdk.names import ALLOW_ROUTES, NETWORKS, OWNER_UID, TENANTS
+from ovnloom.sdk.names import ALLOW_ROUTES, BGP, NETWORKS, OWNER_UID, TENANTS
 from ovnloom.sdk.testing import FakeCluster, cluster_with
 from ovnloom.sdk.testing import pod as manifest
 from tests.copies import default_cluster
@@ -355,7 +354,7 @@ def test_only_what_is_needed_is_watched(settings: dict[str, Any], kinds: Iterabl
     [
         ("klaster", {}, "'klaster' means nothing, and nothing is announced"),
         ("true", {"vpc": "green"}, "nodes have no way to pods of Vpc 'green'"),
-        ("true", {"nat_outgoing": True}, "with natOutgoing, connections by other nodes than the pod's break"),
+        ("true", {"nat_outgoing": True}, "with natOutgoing, UDP by other nodes than the pod's gets no reply"),
         ("local", {"nat_outgoing": True}, ""),
         ("false", {"vpc": "green"}, ""),
         ("cluster", {}, ""),

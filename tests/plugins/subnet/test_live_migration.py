@@ -40,6 +40,11 @@ def in_blue(*networks: str) -> dict[str, str]:
     return {NETWORKS: json.dumps([{"name": "blue", "namespace": "lab", "interface": kubevirt.pod_interface(one)} for one in networks])}
 
 
+def complaints(cluster: FakeCluster) -> list[Any]:
+    """Return the Events but the one that each migration in the default Subnet has."""
+    return [failure for failure in cluster.failures if failure.reason != "ConnectionsDoNotMigrate"]
+
+
 class Machine:
     """Plays KubeVirt for one machine. Each pod has a name that sorts before those of earlier ones, and all are of the same second."""
 
@@ -166,7 +171,7 @@ def test_a_machine_moves_there_and_back_before_any_pod_has_ended(db: Machine) ->
         db.complete()
         db.cluster.delete(MIGRATIONS, db.job["metadata"]["name"], "lab")
         db.assert_on(db.pod)
-    assert db.addresses == addresses and not db.cluster.failures
+    assert db.addresses == addresses and not complaints(db.cluster)
 
 
 @pytest.mark.parametrize("order", [*permutations(("instance", "migration", "source"))], ids="-".join)
@@ -182,7 +187,7 @@ def test_the_news_of_a_success_come_in_any_order(db: Machine, order: tuple[str, 
     for sender in order:
         db.cluster.apply(news[sender])
         assert db.cluster.rows("Logical_Switch_Port")[PORT]["options"] == {"requested-chassis": "n2"}
-    assert db.addresses == addresses and not db.cluster.failures
+    assert db.addresses == addresses and not complaints(db.cluster)
 
 
 @pytest.mark.parametrize("end", ["early failure", "early cancel", "failure", "cancel"])
@@ -206,7 +211,7 @@ def test_a_machine_stays_and_moves_at_the_next_attempt_while_the_first_target_li
     db.hand_over()
     db.complete()
     db.assert_on(db.pod)
-    assert db.addresses == addresses and not db.cluster.failures
+    assert db.addresses == addresses and not complaints(db.cluster)
 
 
 @pytest.mark.parametrize("news", [kubevirt.guest_resumed(), kubevirt.completed("n2"), kubevirt.running_on("n2")])
@@ -246,7 +251,7 @@ def test_a_migration_ends_while_no_controller_runs(db: Machine) -> None:
     db.cluster.put(db.instance | {"status": kubevirt.completed("n2")})
     db.cluster = db.cluster.restarted()
     db.assert_on(db.target)
-    assert db.addresses == addresses and not db.cluster.failures
+    assert db.addresses == addresses and not complaints(db.cluster)
 
 
 def test_a_machine_that_stops_keeps_its_address_although_an_old_source_lingers(db: Machine) -> None:
@@ -256,7 +261,7 @@ def test_a_machine_that_stops_keeps_its_address_although_an_old_source_lingers(d
     assert db.addresses == addresses and db.cluster.rows("Logical_Switch_Port")[PORT]["enabled"] == {False}
     db.start("n3")
     db.assert_on(db.pod)
-    assert db.addresses == addresses and not db.cluster.failures
+    assert db.addresses == addresses and not complaints(db.cluster)
 
 
 def test_a_machine_starts_again_while_its_pod_is_still_on_a_lost_node(db: Machine) -> None:
@@ -265,7 +270,7 @@ def test_a_machine_starts_again_while_its_pod_is_still_on_a_lost_node(db: Machin
     db.assert_on(db.pod)
     db.start("n2")
     db.assert_on(db.pod)
-    assert db.addresses == addresses and not db.cluster.failures
+    assert db.addresses == addresses and not complaints(db.cluster)
 
 
 def test_a_restored_machine_has_its_addresses_and_a_clone_has_others(cluster: FakeCluster) -> None:
@@ -276,7 +281,7 @@ def test_a_restored_machine_has_its_addresses_and_a_clone_has_others(cluster: Fa
     cluster.apply(kubevirt.machine("db", "lab") | {"status": {"restoreInProgress": "restore-1"}})
     clone.start(**in_blue("storage"), **{ANNOTATION + "virtualmachine": "db"})
     db.start("n2", **in_blue("storage"))
-    assert db.addresses == addresses and len(addresses) == len(clone.addresses) == 2 and not cluster.failures
+    assert db.addresses == addresses and len(addresses) == len(clone.addresses) == 2 and not complaints(cluster)
     assert {part for pair in addresses.values() for part in pair}.isdisjoint(part for pair in clone.addresses.values() for part in pair)
 
 
@@ -284,7 +289,7 @@ def test_a_changed_annotation_counts_from_the_next_start(db: Machine) -> None:
     for address in ("10.16.0.15", "10.16.0.16"):
         db.stop()
         db.start(**{IP_ADDRESS: address})
-        assert db.addresses[PORT][0] == address and not db.cluster.failures
+        assert db.addresses[PORT][0] == address and not complaints(db.cluster)
 
 
 def test_a_clone_does_not_get_the_fixed_address_of_its_stopped_original(cluster: FakeCluster) -> None:
@@ -310,7 +315,7 @@ def test_interfaces_are_plugged_and_unplugged_by_migrations(cluster: FakeCluster
     db.assert_on(db.pod, port=f"{PORT}.{BLUE}")
     db.hand_over()
     db.complete()
-    assert db.addresses == {port: plugged[port] for port in (PORT, second)} and not cluster.failures
+    assert db.addresses == {port: plugged[port] for port in (PORT, second)} and not complaints(cluster)
     assert f"{PORT}.{BLUE}" not in cluster.rows("Logical_Switch_Port")
 
 
@@ -321,21 +326,21 @@ def test_interfaces_that_were_plugged_into_a_running_pod_outlive_it(db: Machine)
     addresses = db.addresses
     db.stop()
     db.start("n2", **in_blue("first", "second"))
-    assert db.addresses == addresses and len(addresses) == 3 and not db.cluster.failures
+    assert db.addresses == addresses and len(addresses) == 3 and not complaints(db.cluster)
 
 
 @pytest.mark.parametrize("binding", kubevirt.BINDINGS)
 def test_the_port_has_the_mac_address_of_a_guest_that_is_bridged_to_it(cluster: FakeCluster, binding: str) -> None:
     db = Machine(cluster)
     db.start(binding=binding, mac=MAC.upper().replace(":", "-"))
-    assert (db.told(db.pod, MAC_ADDRESS) == MAC) == (binding != "masquerade") and not cluster.failures
+    assert (db.told(db.pod, MAC_ADDRESS) == MAC) == (binding != "masquerade") and not complaints(cluster)
 
 
 def test_a_guest_gets_another_mac_address_and_keeps_its_ip_address(db: Machine) -> None:
     address = db.told(db.pod)
     db.stop()
     db.start(mac=MAC)
-    assert db.addresses == {PORT: (address, MAC)} and not db.cluster.failures
+    assert db.addresses == {PORT: (address, MAC)} and not complaints(db.cluster)
 
 
 def test_two_mac_addresses_for_one_interface_are_reported(cluster: FakeCluster) -> None:
@@ -368,7 +373,8 @@ def test_a_pod_that_kubevirt_has_not_made_gets_nothing(db: Machine, forged: str,
     cluster.apply(thief)
     db.assert_on(*holders)
     assert not db.told(thief) and db.addresses == addresses
-    assert {(failure.key.name, failure.reason) for failure in cluster.failures} == {(thief["metadata"]["name"], "NotPodOfVirtualMachine")}
+    told = {(failure.key.name, failure.reason) for failure in complaints(cluster)}
+    assert told == {(thief["metadata"]["name"], "NotPodOfVirtualMachine")}
     assert any("no migration to this pod" in line for line in cluster.ask("explain", PODS, thief["metadata"]["name"], "lab"))
     assert cluster.engine.rendering.view().address_of(cluster.get(PODS, thief["metadata"]["name"], "lab")) is None
 
@@ -427,3 +433,21 @@ def test_explain_names_the_pods_and_addresses_of_a_machine(cluster: FakeCluster,
     assert cluster.ask("explain", VIRTUAL_MACHINES, "db", "lab") == ["has no running pod", has.replace("has", "keeps", 1)]
     cluster.apply(kubevirt.machine("web", "lab"), pod("web", "lab"))
     assert cluster.ask("explain", VIRTUAL_MACHINES, "web", "lab") == ["has no running pod"]
+
+
+@pytest.mark.parametrize(
+    ("binding", "spec", "words"),
+    [
+        ("bridge", {}, "connections to hosts outside the cluster"),
+        ("masquerade", {"natOutgoing": False}, "binding masquerade"),
+        ("bridge", {"natOutgoing": False}, ""),
+        ("bridge", {"gatewayType": "centralized", "gatewayNode": "n1"}, ""),
+    ],
+)
+def test_a_migration_says_which_connections_it_ends(cluster: FakeCluster, binding: str, spec: dict[str, Any], words: str) -> None:
+    cluster.apply({"apiVersion": "kubeovn.io/v1", "kind": "Subnet", "metadata": {"name": "ovn-default"}, "spec": spec})
+    db = Machine(cluster)
+    db.start(binding=binding)
+    db.migrate("n2")
+    told = {(failure.key.name, words in failure.message) for failure in cluster.failures if failure.reason == "ConnectionsDoNotMigrate"}
+    assert told == ({(db.pod["metadata"]["name"], True)} if words else set())

@@ -10,7 +10,7 @@ from ovnloom.sdk import PODS, VPCS, Key
 from ovnloom.sdk.testing import FakeCluster, pod
 from tests.copies import default_cluster
 from tests.plugins.test_linear_cost import SORTING, Calls
-from tests.plugins.vpc.objects import manifest, message
+from tests.plugins.vpc.objects import manifest, message, status
 from tests.thorough import FULL
 
 OTHER_VPCS = 200 if FULL else SORTING + 20  # one call for each is more than SORTING
@@ -29,7 +29,7 @@ def cost_of_peers(east: str, subnets: int) -> int:
             for n in range(subnets):
                 cluster.put(manifest("Subnet", f"{name}-{n}", vpc=name, cidrBlock=f"10.6{local}.{n}.0/24", routeTable=f"t{n}"))
         cluster.settle()
-    assert not cluster.failures and not message(cluster, east) and not message(cluster, "west")
+    assert not cluster.failures and all(status(cluster, name)["conditions"][0]["status"] == "True" for name in (east, "west"))
     return calls.number
 
 

@@ -58,7 +58,7 @@ def test_what_has_no_one_meaning_is_refused(world: FakeCluster, spelled: str) ->
 
 def test_rows_have_the_normal_form(world: FakeCluster) -> None:
     world.apply(SUBNET, vpc(staticRoutes=[route("10.9.0.7/16", "10.1.0.9")], policyRoutes=[policy("ip6", " FD01::9 ")]))
-    assert ready(world) | {"message": ""} == ready(world) and ready(world)["status"] == "True"
+    assert ready(world)["status"] == "True"
     assert "red||dst-ip|10.9.0.0/16|10.1.0.9" in world.rows("Logical_Router_Static_Route")
     assert world.rows("Logical_Router_Policy")["red|10|ip6"]["nexthops"] == {"fd01::9"}
 
