@@ -13,6 +13,7 @@ from ovnloom.sdk.names import LOGICAL_ROUTER
 PROTOCOLS = ("tcp", "udp", "sctp")
 # The middle of a Load_Balancer's name, as the plugin service writes it: one serves the external address, one has the unready endpoints.
 EXTERNAL_ROLE, DRAINING_ROLE = "outside", "draining"
+FORMER_ROLE = "former"  # of the one that this plugin adds
 NOT_CONNECTED = "VpcNotConnected"  # reason of the Event
 
 

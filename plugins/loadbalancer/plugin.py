@@ -6,9 +6,9 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 
 import msgspec
 
-from ovnloom.plugins.loadbalancer import rows
+from ovnloom.plugins.loadbalancer import former, rows
 from ovnloom.plugins.loadbalancer.addresses import SubnetNotReady, choose_request, ip_object_of
-from ovnloom.plugins.loadbalancer.frontend import EXTERNAL_ROLE, Frontend, frontend_of, lease_of
+from ovnloom.plugins.loadbalancer.frontend import EXTERNAL_ROLE, FORMER_ROLE, Frontend, frontend_of, lease_of
 from ovnloom.plugins.loadbalancer.model import ATTACHMENT_PROVIDER, METALLB_POOLS, SERVICES, Ingress, Service
 from ovnloom.plugins.loadbalancer.settings import LoadBalancerConfig
 from ovnloom.sdk import (
@@ -21,6 +21,7 @@ from ovnloom.sdk import (
     Contribution,
     Invalid,
     Kind,
+    ManagedObject,
     NotYet,
     Object,
     Plugin,
@@ -130,8 +131,6 @@ class LoadBalancerPlugin(Plugin):
                 yield Invalid(f"annotation {key}: has no effect, because MetalLB takes Services without a class; {fix}")
 
     def _contributions(self, service: Service, lease: AddressLease, view: View) -> Iterator[Contribution]:
-        meta = service.metadata
-        yield ip_object(lease, pod=meta.name, namespace=meta.namespace, node="", pod_type="Service")
         yield address_record(lease)
         yield Annotations(key_of(SERVICES, service), {ASSIGNED_IPS: lease.text})
         yield from rows.source_range_acls(service, lease, view)
@@ -139,10 +138,15 @@ class LoadBalancerPlugin(Plugin):
             frontend = frontend_of(service, lease, view)
         except Invalid as error:
             view.warn(str(error), error.reason)
+            yield _ip_object(service, lease, former.recorded(service, view), view)
             return
+        endpoints = former.current_and_former(service, frontend, view, self.cluster)
+        yield _ip_object(service, lease, endpoints, view)
+        yield from notes(former.noted(frontend, service, endpoints), view, self.cluster)
+        frontend = former.added_to(frontend, service, endpoints)
+        yield from former.balancer_rows(frontend)
         yield from rows.attach_balancers(frontend)
         yield from rows.reply_policies(service, frontend, view, self.cluster)
-        yield from notes(frontend.forwarded(service), view, self.cluster)
         yield from rows.against_leaks(frontend, view, self.cluster)
         yield from return_paths(frontend.backend_subnets(view), view, self.cluster)
         for message in self._limitations(service, frontend, view):
@@ -187,6 +191,7 @@ class LoadBalancerPlugin(Plugin):
         return [ingress for ingress in service.status.load_balancer.ingress if ingress.ip in service.assigned_ips]
 
     def _describe(self, service: Service, frontend: Frontend, view: View) -> Iterator[str]:
+        frontend = former.added_to(frontend, service, former.current_and_former(service, frontend, view, self.cluster))
         ip = view.get(IPS, frontend.router_port)
         router = f"the router of Vpc {frontend.vpc}" + (f" on node {ip.spec.node_name}" if ip else "")
         yield f"external hosts reach it at {frontend.lease.text} in Subnet {frontend.lease.subnet}, through {router}"
@@ -196,8 +201,16 @@ class LoadBalancerPlugin(Plugin):
                 backends = ", ".join(sorted(set(backend_list.split(","))))
                 if role == EXTERNAL_ROLE:
                     yield (f"{vip}/{protocol} goes to {backends}" if backends else f"{vip}/{protocol} reaches nobody and is rejected")
+                elif role == FORMER_ROLE:
+                    yield f"no longer endpoints, but their external connections go on: {backends}"
                 elif backends:
                     yield f"not ready, but still finishing their external connections: {backends}"
         if ranges := service.source_ranges:
             yield f"from outside Vpc {frontend.vpc}, only these sources are admitted: {', '.join(ranges)}"
         yield from self._limitations(service, frontend, view)
+
+
+def _ip_object(service: Service, lease: AddressLease, endpoints: former.Endpoints, view: View) -> ManagedObject:
+    meta = service.metadata
+    record = former.record(endpoints, view)
+    return ip_object(lease, pod=meta.name, namespace=meta.namespace, node="", pod_type="Service", annotations=record)

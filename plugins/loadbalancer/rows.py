@@ -7,7 +7,7 @@ from collections.abc import Collection, Iterator
 from contextlib import suppress
 from hashlib import sha256
 
-from ovnloom.plugins.loadbalancer.frontend import DRAINING_ROLE, PROTOCOLS, Backend, Frontend
+from ovnloom.plugins.loadbalancer.frontend import EXTERNAL_ROLE, PROTOCOLS, Backend, Frontend
 from ovnloom.plugins.loadbalancer.model import MAX_RANGES, Service
 from ovnloom.sdk import AddressLease, ClusterConfig, Contribution, Row, RowKey, SetElement, Value, View, net, reserve_priority, shown
 from ovnloom.sdk.routes import static_routes
@@ -23,11 +23,11 @@ NEVER_MATCHES = "0"  # a match that is never true
 
 
 def attach_balancers(frontend: Frontend) -> Iterator[Contribution]:
-    """The VIPs of endpoints that are not ready exist only for their replies, so new connections to them are dropped."""
+    """Drops new connections to the VIPs of unready and former endpoints, which exist only for their replies."""
     for key, vips in frontend.balancers.items():
         yield SetElement(RowKey("Logical_Router", frontend.vpc), "load_balancer", key)
         _, role, protocol = key.key.split(":")
-        for address, _, port in (vip.rpartition(":") for vip in vips if role == DRAINING_ROLE):
+        for address, _, port in (vip.rpartition(":") for vip in vips if role != EXTERNAL_ROLE):
             match = f"ip{6 if ':' in address else 4}.dst == {address.strip('[]')} && {protocol}.dst == {port}"
             yield _acl(frontend.lease, DRAINING, match, "drop")
 
@@ -78,7 +78,7 @@ def _behind_pods(frontend: Frontend, family: int, view: View) -> Iterator[str]:
 
 
 def against_leaks(frontend: Frontend, view: View, cluster: ClusterConfig) -> Iterator[Contribution]:
-    """For backends that go. One that only stops being ready keeps its TCP connections, so it does not count which balancer has it."""
+    """For backends that go. One that is unready or has left keeps its TCP connections, so it does not count which balancer has it."""
     guard = Guard("loadbalancer", frontend.lease.subnet, external_ports(frontend.vpc, view, cluster))
     targets = defaultdict[tuple[str, int], list[str]](list)
     for backend in sorted(frontend.backends):

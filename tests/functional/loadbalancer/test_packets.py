@@ -81,13 +81,15 @@ def services(**spec: Any) -> list[dict[str, Any]]:
     ]
 
 
-def slices(live: LiveCluster, **conditions: bool) -> list[dict[str, Any]]:
+def slices(live: LiveCluster, prefix: str = "", **conditions: bool) -> list[dict[str, Any]]:
+    """The Pod of each Service has its name, after *prefix*."""
     ports = [{**port, "port": PORT} for port in PORTS]
-    return [
-        piece(endpoint(live.address(name, family), name, **conditions), of=name, namespace="d", name=f"{name}-{family}", ports=ports)
-        for name in ADDRESSES
-        for family in (4, 6)
-    ]
+    made = []
+    for name in ADDRESSES:
+        for family in (4, 6):
+            only = endpoint(live.address(prefix + name, family), prefix + name, **conditions)
+            made.append(piece(only, of=name, namespace="d", name=f"{name}-{family}", ports=ports))
+    return made
 
 
 async def stream_socket(path: str, stack: AsyncExitStack) -> socket.socket:
@@ -97,15 +99,38 @@ async def stream_socket(path: str, stack: AsyncExitStack) -> socket.socket:
     return made
 
 
-async def connection(site: Site, name: str, stack: AsyncExitStack) -> tuple[socket.socket, socket.socket]:
-    """Both ends of a TCP connection from the far host to the Pod *name*. It comes about only if answers have the address that was asked."""
+async def connection(site: Site, name: str, stack: AsyncExitStack, prefix: str = "") -> tuple[socket.socket, socket.socket]:
+    """Both ends of a TCP connection from the far host to Service *name*. It comes about only if answers have the address asked."""
     loop = asyncio.get_running_loop()
-    server, client = await stream_socket(site.live.spaces[name], stack), await stream_socket(site.far, stack)
+    server, client = await stream_socket(site.live.spaces[prefix + name], stack), await stream_socket(site.far, stack)
     server.bind(("", PORT))
     server.listen()
     await asyncio.wait_for(loop.sock_connect(client, (ADDRESSES[name][0], 80)), 20)
     accepted, _ = await asyncio.wait_for(loop.sock_accept(server), 20)
     return client, stack.enter_context(accepted)
+
+
+async def exchange(connections: list[tuple[socket.socket, socket.socket]]) -> None:
+    loop = asyncio.get_running_loop()
+    for client, accepted in connections:
+        for sender, receiver in ((accepted, client), (client, accepted)):
+            await loop.sock_sendall(sender, b"x")
+            assert await asyncio.wait_for(loop.sock_recv(receiver, 1), 20) == b"x"
+
+
+async def test_connections_outlive_a_change_of_the_selector(site: Site) -> None:
+    live = site.live
+    await live.apply(*(pod(f"new-{name}", "d", "node1", annotations={LOGICAL_SWITCH: name}) for name in ADDRESSES))
+    await live.apply(*services(), *slices(live))
+    async with AsyncExitStack() as stack:
+        connections = [await connection(site, name, stack) for name in ADDRESSES]
+        await live.apply(*slices(live, "new-"))
+        await exchange(connections)
+        connections += [await connection(site, name, stack, "new-") for name in ADDRESSES]
+
+        await live.ovn.restart()
+        await live.apply(*({**one, "endpoints": []} for one in slices(live)))
+        await exchange(connections)
 
 
 async def test_hosts_outside_reach_the_pods_of_both_vpcs(site: Site) -> None:
@@ -129,10 +154,7 @@ async def test_hosts_outside_reach_the_pods_of_both_vpcs(site: Site) -> None:
         for name in ADDRESSES:
             with pytest.raises(ConnectionRefusedError):
                 await asyncio.wait_for(loop.sock_connect(await stream_socket(site.far, stack), (ADDRESSES[name][0], 80)), 20)
-        for client, accepted in connections:  # Pods that shut down finish what they have begun
-            for sender, receiver in ((client, accepted), (accepted, client)):
-                await loop.sock_sendall(sender, b"x")
-                assert await asyncio.wait_for(loop.sock_recv(receiver, 1), 20) == b"x"
+        await exchange(connections)  # Pods that shut down finish what they have begun
 
         await live.apply(*services(loadBalancerSourceRanges=["198.51.100.0/24", "2001:db8:100::/64"]), *slices(live))
         everything = [address for addresses in ADDRESSES.values() for address in addresses]
