@@ -40,7 +40,10 @@ Allowed: TypeAlias = Callable[[Service, Address], bool]  # whether a Service may
 
 
 class Target(NamedTuple):
-    """An endpoint. *lease*: what its pod holds, in the Vpc *vpc*; none if it is no pod with an address of ours."""
+    """An endpoint. *lease*: what its pod holds, in the Vpc *vpc*; none if it is no pod with an address of ours.
+
+    *awaits_lease*: it is a pod whose address is not known yet, as right after a start.
+    """
 
     address: Address
     ports: Mapping[tuple[str, str], int]  # by name and protocol
@@ -50,6 +53,7 @@ class Target(NamedTuple):
     vpc: str = ""
     hints: Hints = NO_HINTS
     node: str = ""
+    awaits_lease: bool = False
 
 
 class Backend(NamedTuple):
@@ -170,7 +174,13 @@ def _targets(piece: EndpointSlice, view: View, *, of_rule: bool) -> Iterator[Tar
                     lease, address = _further_address(endpoint, piece.metadata.namespace, where.version, view) or (None, where)
                 subnet = view.get(SUBNETS, lease.subnet) if lease else None
                 vpc = subnet.spec.vpc if subnet else ""
-                yield Target(address, ports, ready, draining, lease, vpc, _hints(endpoint), endpoint.node_name or "")
+                awaits_lease = lease is None and _awaits_lease(endpoint, piece.metadata.namespace, view)
+                yield Target(address, ports, ready, draining, lease, vpc, _hints(endpoint), endpoint.node_name or "", awaits_lease)
+
+
+def _awaits_lease(endpoint: Endpoint, namespace: str, view: View) -> bool:
+    pod = view.get(PODS, endpoint.target_ref.name, namespace) if endpoint.target_ref and endpoint.target_ref.kind == "Pod" else None
+    return pod is not None and not pod.spec.host_network and view.address_of(pod) is None
 
 
 def _hints(endpoint: Endpoint) -> Hints:

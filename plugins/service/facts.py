@@ -17,8 +17,8 @@ from ovnloom.plugins.service.balancing import (
     vpc_of,
 )
 from ovnloom.plugins.service.model import Service, SwitchLbRule, service_name
-from ovnloom.plugins.service.permitted import allowed_annotations
 from ovnloom.plugins.service.topology import clients
+from ovnloom.plugins.service.vpcs import vpc_of_service
 from ovnloom.sdk import IPS, SUBNETS, ClusterConfig, NotYet, View
 from ovnloom.sdk.names import LOGICAL_ROUTER
 
@@ -29,7 +29,7 @@ def facts(service: Service, view: View, cluster: ClusterConfig) -> Iterator[str]
         yield "is not balanced: it has no address of its own, is only a name, or a label says that another proxy serves it"
         return
     found = targets(service_name(service.metadata), view)
-    vpc = vpc_of(allowed_annotations(service, view, cluster), found, view, cluster.router)
+    vpc = vpc_of_service(service, found, view, cluster)
     here = [target for target in found if target.vpc in ("", vpc)]
     apart = clients_with_hints(here, view)
     yield f"is reached from the pods of Vpc {vpc}"

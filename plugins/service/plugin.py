@@ -14,11 +14,13 @@ from ovnloom.plugins.service.settings import ServiceConfig
 from ovnloom.plugins.service.topology import clients
 from ovnloom.plugins.service.validate import problems, too_large
 from ovnloom.plugins.service.vips import VIPS, Vip, attached, unanswered
+from ovnloom.plugins.service.vpcs import has_any_in, vpc_of_service
 from ovnloom.sdk import (
     IPS,
     NAMESPACES,
     NODES,
     SUBNETS,
+    VPCS,
     AddressRequest,
     Arrival,
     Cluster,
@@ -68,7 +70,7 @@ class ServicePlugin(Plugin):
     def resource_kinds(self) -> Iterable[Kind[Object]]:
         announced = {"announced addresses": lambda subnet: ["true"] if subnet.spec.vlan and subnet.spec.enable_external_lb_address else []}
         subnets = replace(SUBNETS, indexes={**SUBNETS_BY_BALANCING.indexes, **announced})
-        return [subnets, IPS, SERVICES, ENDPOINT_SLICES, SWITCH_LB_RULES, VIPS, NAMESPACES, NODES]
+        return [subnets, IPS, SERVICES, ENDPOINT_SLICES, SWITCH_LB_RULES, VIPS, NAMESPACES, NODES, VPCS]
 
     @hookimpl
     def validate(self, obj: Object, view: View) -> Iterable[str]:
@@ -156,8 +158,7 @@ class ServicePlugin(Plugin):
                 view.warn(f"annotation {LOGICAL_ROUTER}: {OF_OTHER_PLUGIN}", "NotSupported")
             return
         targets = balancing.targets(model.service_name(service.metadata), view)
-        annotations = permitted.allowed_annotations(service, view, self.cluster)
-        vpc = balancing.vpc_of(annotations, targets, view, self.cluster.router)
+        vpc = vpc_of_service(service, targets, view, self.cluster)
         yield rows.vpc_annotation(service, vpc)
         yield from rows.subnet_annotations(service, view.select(SUBNETS, "announced addresses", "true"))
         for message in permitted.refusals(service, view, self.cluster):
@@ -171,7 +172,8 @@ class ServicePlugin(Plugin):
             return
         for message in client_address_warnings(service, targets, view):
             view.warn(message, "ServedInPart")
-        if not in_default_vpc and (service.spec.type == "NodePort" or service.ingress_addresses):
+        is_forwarded = service.spec.type == "NodePort" or service.ingress_addresses
+        if is_forwarded and not in_default_vpc and has_any_in(vpc, targets, view):
             view.warn(f"spec.type: nodes forward no connections into Vpc {vpc}; {INTO_CUSTOM_VPC}", "ServedInPart")
 
     def _subnet(self, subnet: Subnet, view: View) -> Iterator[Contribution]:

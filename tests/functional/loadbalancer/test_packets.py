@@ -7,12 +7,14 @@ import socket
 from collections.abc import AsyncIterator
 from contextlib import AsyncExitStack
 from functools import partial
+from pathlib import Path
 from typing import Any, NamedTuple
 
 import pytest
 
 from ovnloom.plugins.loadbalancer.plugin import LoadBalancerPlugin
 from ovnloom.plugins.underlay.plugin import UnderlayPlugin
+from ovnloom.sdk import IPS
 from ovnloom.sdk.internal.kernel import netns
 from ovnloom.sdk.names import LOAD_BALANCER_IPS, LOGICAL_SWITCH
 from ovnloom.sdk.testing import pod
@@ -20,7 +22,7 @@ from tests.agent.conftest import Bed, a_node, bed
 from tests.agent.node import pod_namespace, sh
 from tests.functional.gateway.live import PORT, LiveCluster, ask, is_unanswered, listening, live_cluster
 from tests.plugins.loadbalancer.words import balanced
-from tests.plugins.service.words import endpoint, piece
+from tests.plugins.service.words import endpoint, piece, service
 from tests.plugins.vpc.objects import manifest, physical
 
 __all__ = ["a_node", "bed"]
@@ -131,6 +133,23 @@ async def test_connections_outlive_a_change_of_the_selector(site: Site) -> None:
         await live.ovn.restart()
         await live.apply(*({**one, "endpoints": []} for one in slices(live)))
         await exchange(connections)
+
+
+async def test_a_service_without_pods_answers_in_the_vpc_of_its_namespace(site: Site) -> None:
+    live = site.live
+    team = {"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": "team"}}
+    await live.apply(team, manifest("Subnet", "team", vpc="blue", cidrBlock="10.67.0.0/24", namespaces=["team"]))
+    await live.apply(service("db", "team", ports=PORTS))
+    async with AsyncExitStack() as stack:
+        client = await stream_socket(live.spaces["inside"], stack)
+        with pytest.raises(ConnectionRefusedError):
+            await asyncio.wait_for(asyncio.get_running_loop().sock_connect(client, ("10.96.0.10", 80)), 20)
+
+    router = live.ovn.world.get(IPS, "blue-external").spec.v4_ip_address
+    sh("ip", "-n", Path(site.near).name, "route", "add", "10.66.0.0/24", "via", router)
+    await live.apply(piece(endpoint(NEAR[0]), of="db", namespace="team", ports=[{**port, "port": PORT} for port in PORTS]))
+    async with listening(site.near):
+        assert await ask(live.spaces["inside"], "10.96.0.10", port=80) == live.address("inside")
 
 
 async def test_hosts_outside_reach_the_pods_of_both_vpcs(site: Site) -> None:

@@ -69,9 +69,9 @@ def test_status_lists_the_address_while_a_router_answers() -> None:
 
 def test_a_service_without_pods_says_that_its_vpc_is_assumed() -> None:
     cluster = connected(manifest("Vpc", "ovn-cluster", enableExternal=False))
-    cluster.apply(balanced("new", "blue"))
+    cluster.apply(balanced("new"))
     assert "the Service has no Pods yet, so Vpc ovn-cluster is assumed, which has no port in Subnet external" in told(cluster, "new")
-    cluster.apply(balanced("new", "blue", {"ovn.kubernetes.io/logical_router": "ovn-cluster"}))
+    cluster.apply(balanced("new", "default", {"ovn.kubernetes.io/logical_router": "ovn-cluster"}))
     assert ": Vpc ovn-cluster has no port in Subnet external; set " in told(cluster, "new")
 
 
@@ -85,10 +85,11 @@ def test_a_router_port_whose_name_has_a_suffix_serves_it() -> None:
 
 
 def test_it_follows_its_pods_into_their_vpc() -> None:
-    cluster = connected(balanced("late", "blue"))
+    cluster = connected(manifest("Subnet", "shared", vpc="blue", cidrBlock="10.67.0.0/24"), balanced("late"))
+    cluster.apply(pod("late", annotations={"ovn.kubernetes.io/logical_switch": "shared"}))
     assert on_router(cluster) == {f"{FIRST}:80": ""} and traced(cluster, FAR, f"{FIRST}:80").verdict is Verdict.REJECTED
-    cluster.apply(piece(endpoint("10.66.0.2", "web"), of="late", namespace="blue"))
-    assert (on_router(cluster), on_router(cluster, "blue")) == ({}, {f"{FIRST}:80": "10.66.0.2:8080"})
+    cluster.apply(piece(endpoint("10.67.0.2", "late"), of="late"))
+    assert (on_router(cluster), on_router(cluster, "blue")) == ({}, {f"{FIRST}:80": "10.67.0.2:8080"})
 
 
 def test_answers_leave_by_the_gateway_outside_whatever_the_routes_say() -> None:

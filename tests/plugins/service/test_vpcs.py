@@ -5,6 +5,8 @@ from __future__ import annotations
 import json
 from typing import Any
 
+import pytest
+
 from ovnloom.core.kube.kinds import PODS, SUBNETS
 from ovnloom.plugins.service.model import SERVICES, SWITCH_LB_RULES
 from ovnloom.sdk.testing import FakeCluster, pod
@@ -37,7 +39,7 @@ def vpc(world: FakeCluster, namespace: str = "team") -> str:
 
 def test_the_vpc_of_its_pods_and_where_it_was_last(world: FakeCluster) -> None:
     address = blue(world)
-    world.apply(service(namespace="team"))
+    world.apply(BLUE.replace("[team]", "[]"), service(namespace="team"))
     assert vpc(world) == "ovn-cluster"
     world.apply(piece(endpoint(address, "p"), namespace="team"))
     assert vpc(world) == "blue"
@@ -47,6 +49,74 @@ def test_the_vpc_of_its_pods_and_where_it_was_last(world: FakeCluster) -> None:
     world.apply(piece(namespace="team"))  # scaled to nothing: it refuses where it was
     assert members(world, "blue") == {"team/web:tcp"}
     assert vips(world, "team/web:tcp") == {"10.96.0.10:80": ""}
+
+
+def namespace(name: str) -> dict[str, Any]:
+    return {"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": name}}
+
+
+def test_without_pods_it_is_for_the_vpc_of_its_namespace(world: FakeCluster) -> None:
+    world.apply(BLUE, namespace("team"), service(namespace="team", selector={"app": "web"}))
+    assert (members(world), members(world, "blue")) == (set(), {"team/web:tcp"})
+    assert vips(world, "team/web:tcp") == {"10.96.0.10:80": ""}
+    assert "is reached from the pods of Vpc blue" in world.ask("explain", SERVICES, "web", "team")
+
+
+def test_without_a_selector_it_follows_its_namespace(world: FakeCluster) -> None:
+    world.apply(namespace("team"), service(namespace="team", type="NodePort"), piece(endpoint("192.168.0.2"), namespace="team"))
+    assert vpc(world) == "ovn-cluster"
+    world.apply(BLUE)
+    assert (members(world), members(world, "blue")) == (set(), {"team/web:tcp"})
+    assert not world.failures, "nodes reach such an endpoint"
+    world.apply(BLUE.replace("[team]", "[]"), BLUE.replace("blue", "green").replace("name: team", "name: other"))
+    assert vpc(world) == "green"
+
+
+@pytest.mark.parametrize(
+    ("of_vpc", "of_subnet"),
+    [
+        ("namespaces: [team], defaultSubnet: team", ""),
+        ("namespaces: [team]", "default: true"),
+        ("namespaces: [team]", ""),
+        ("", "namespaceSelectors: [{matchLabels: {tenant: blue}}]"),
+        ("", "namespaceSelectors: [{matchLabels: {tenant: green}}]"),
+    ],
+)
+def test_the_vpc_of_a_namespace_is_that_of_its_new_pods(world: FakeCluster, of_vpc: str, of_subnet: str) -> None:
+    labelled = namespace("team")
+    labelled["metadata"]["labels"] = {"tenant": "blue"}
+    world.apply(labelled, service(namespace="team"))
+    world.apply(BLUE.replace("spec: {}", f"spec: {{{of_vpc}}}").replace("/24, namespaces: [team]", f"/24, {of_subnet}"))
+    world.apply(pod("p", "team"))
+    assert vpc(world) == world.get(PODS, "p", "team").metadata.annotations["ovn.kubernetes.io/logical_router"]
+
+
+def test_pods_of_the_host_s_network_count_as_outside(world: FakeCluster) -> None:
+    on_host = {**pod("p", "team"), "spec": {"nodeName": "n1", "hostNetwork": True}}
+    world.apply(namespace("team"), on_host, service(namespace="team", selector={"app": "web"}))
+    world.apply(piece(endpoint("192.0.2.1", "p"), namespace="team"), BLUE)
+    assert vpc(world) == "blue"
+
+
+def test_listed_addresses_of_the_default_vpc_keep_it_there(world: FakeCluster) -> None:
+    world.apply(BLUE, namespace("team"), service(namespace="team"), piece(endpoint("10.16.7.7"), namespace="team"))
+    assert vpc(world) == "ovn-cluster"
+    world.apply(piece(endpoint("10.16.0.7"), namespace="team"))  # both Vpcs have it
+    assert vpc(world) == "blue"
+
+
+def test_the_api_server_s_service_stays_in_the_default_vpc(world: FakeCluster) -> None:
+    world.apply(BLUE.replace("[team]", "[default]"), namespace("default"))
+    world.apply(service("kubernetes"), piece(endpoint("192.0.2.1"), of="kubernetes"))
+    assert members(world) == {"default/kubernetes:tcp"}
+
+
+def test_a_restart_does_not_move_it_from_its_pods_to_its_namespace(world: FakeCluster) -> None:
+    world.apply(BLUE, namespace("team"), pod("q", "team", annotations={"ovn.kubernetes.io/logical_switch": "ovn-default"}))
+    world.apply(service(namespace="team", selector={"app": "web"}), piece(endpoint("10.16.0.2", "q"), namespace="team"))
+    before = world.database.transactions
+    restarted = world.restarted()
+    assert (vpc(restarted), restarted.database.transactions, restarted.writes) == ("ovn-cluster", before, [])
 
 
 def test_endpoints_of_another_vpc_are_left_out(world: FakeCluster) -> None:
