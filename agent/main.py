@@ -244,6 +244,7 @@ class Agent:
     async def _sync(self) -> None:
         await self.applied()
         await self.ovn_flows.stale_connections.deleted()
+        await self.ovn_flows.affinity.written()
 
     # the desired state of the node
 
@@ -392,7 +393,10 @@ class Agent:
             tasks.create_task(self.drivers.run())
             tasks.create_task(RaGuard(self.switch).run())
             tasks.create_task(self.ovn_flows.run())
-            tasks.create_task(NodeAnnotations(self.client, self.nodes, self._options.node_name, self.switch, self.host, self.objects).run())
+            annotations = NodeAnnotations(
+                self.client, self.nodes, self._options.node_name, self.switch, self.host, self.ovn_flows.watch, self.objects
+            )
+            tasks.create_task(annotations.run())
             self.host.changes.listen(self.objects.changed)
             self.ovn_flows.watch.changes.listen(self.objects.changed)
             if not self._options.non_primary:  # else the first plugin says it

@@ -77,6 +77,7 @@ VXLAN_PORTS = 2047  # of a switch. ovn-architecture(7), "Tunnel Encapsulations":
 TUNNEL_ADDRESSES = "ovnloom.io/tunnel-addresses"  # on Nodes: where other nodes' tunnels end, with commas between; written by the agent
 JOIN_ADDRESSES = "ovnloom.io/join-addresses"  # on Nodes: those that ``ovn0`` has; written by the agent
 POD_MTU = "ovnloom.io/pod-mtu"  # on Nodes: the MTU of its pods' interfaces, where their Subnet has none; written by the agent
+REMEMBERS_CLIENTS = "ovnloom.io/remembers-clients"  # on Nodes: "true" if its agent serves affinity_timeout; written by the agent
 USERSPACE_DATAPATH = "ovnloom.io/userspace-datapath"  # on Nodes: "true" if its switch forwards in userspace; written by the agent
 # In external_ids of a node's switch: the bytes that something wraps around tunnels of IPv4 and of IPv6 ("80,100"), which Pods get less;
 # and a table of nftables without which start-ovs.sh does not start ovn-controller
@@ -219,6 +220,7 @@ __all__ = [
     "PROVIDER",
     "PROVIDER_NETWORK",
     "REACHED_THROUGH_NODE",
+    "REMEMBERS_CLIENTS",
     "REMOTE_PORT",
     "REMOTE_TUNNELS",
     "RESERVED_LABEL",

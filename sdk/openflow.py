@@ -6,6 +6,7 @@ Fields and actions are those of ovs-fields(7) and ovs-actions(7).
 from __future__ import annotations
 
 import asyncio
+import math
 import struct
 from collections.abc import Iterable, Iterator, Mapping
 from typing import NamedTuple
@@ -24,6 +25,7 @@ _SET_CONFIG, _MULTIPART_REQUEST, _SET_ASYNC, _METER_MOD = 9, 18, 28, 29
 _ADD, _MODIFY, _MODIFY_STRICT, _DELETE, _NOBODY = 0, 1, 2, 3, 0xFFFFFFFF
 _APPLY_ACTIONS, _VENDOR, _WHOLE_COOKIE = 4, 0x2320, 2**64 - 1
 _TELL_REMOVAL = 1
+_LEARN_IMMEDIATE, _LEARN_LOAD = 1 << 13, 1 << 11
 _ONF, _BUNDLE_CONTROL, _BUNDLE_ADD = 0x4F4E4600, 2300, 2301  # the extension that OpenFlow 1.4 has built in
 _OPEN, _COMMIT, _ATOMIC_AND_ORDERED = 0, 4, 3
 HEADER = struct.Struct("!BBHI")  # version, type, length of the whole message, number of the request
@@ -40,8 +42,10 @@ FIELDS = {
     "ip_proto": (_BASIC, 10, 1),
     "ipv4_src": (_BASIC, 11, 4),
     "ipv4_dst": (_BASIC, 12, 4),
+    "tcp_dst": (_BASIC, 14, 2),
     "udp_src": (_BASIC, 15, 2),
     "udp_dst": (_BASIC, 16, 2),
+    "sctp_dst": (_BASIC, 18, 2),
     "icmpv4_type": (_BASIC, 19, 1),
     "arp_op": (_BASIC, 21, 2),
     "ipv6_src": (_BASIC, 26, 16),
@@ -57,6 +61,7 @@ FIELDS = {
     "ct_zone": (_NICIRA, 106, 2),
     "ct_mark": (_NICIRA, 107, 4),
     "xxreg0": (_NICIRA, 111, 16),
+    "xxreg1": (_NICIRA, 112, 16),
     "ct_nw_dst": (_NICIRA, 121, 4),
     "ct_ipv6_dst": (_NICIRA, 123, 16),
     "ct_tp_dst": (_NICIRA, 125, 2),
@@ -263,15 +268,41 @@ def learn(flow: Flow, copied: Iterable[str], register: str, bit: int, idle: int)
 
     The flow ends after *idle* seconds without a packet. Its own match must have no masks.
     """
-    immediate, load = 1 << 13, 1 << 11
     specs = b""
     for name, value in flow.match.items():
         assert isinstance(value, int)
         bits = 2 if name == "ip_frag" else 8 * FIELDS[name][2]
-        specs += struct.pack("!H", immediate | bits) + value.to_bytes(2 * -(-bits // 16), "big") + _subfield(name)
+        specs += struct.pack("!H", _LEARN_IMMEDIATE | bits) + value.to_bytes(2 * -(-bits // 16), "big") + _subfield(name)
     specs += b"".join(struct.pack("!H", 8 * FIELDS[name][2]) + 2 * _subfield(name) for name in copied)
-    specs += struct.pack("!HH", immediate | load | 1, 1) + _subfield(register, bit)
+    specs += struct.pack("!HH", _LEARN_IMMEDIATE | _LEARN_LOAD | 1, 1) + _subfield(register, bit)
     return _extension(16, struct.pack("!H2xHQ2xB5x", idle, flow.priority, flow.cookie, flow.table) + specs + bytes(-len(specs) % 8))
+
+
+def learn_fields(flow: Flow, *, copied: Iterable[str], loads: Match, seconds: int, limit: int) -> bytes:
+    """Adds *flow*, which also matches this packet's values of the fields *copied*, and sets the fields *loads*. Masks must have no gaps.
+
+    The flow ends *seconds* after it was last learned. It is not added if its table has *limit* flows with its cookie.
+    """
+    specs = b"".join(_learned_constant(name, flow.match[name], 0) for name in FIELDS if name in flow.match)
+    specs += b"".join(struct.pack("!H", 8 * FIELDS[name][2]) + 2 * _subfield(name) for name in copied)
+    specs += b"".join(_learned_constant(name, value, _LEARN_LOAD) for name, value in loads.items())
+    head = struct.pack("!2xHHQ2xB5xI4x", seconds, flow.priority, flow.cookie, flow.table, limit)
+    return _extension(45, head + specs + bytes(-len(specs) % 8))
+
+
+def hash_source(choices: int, register: str) -> bytes:
+    """Sets the lower half of *register* to a number below *choices* that depends only on the source address."""
+    source_address, modulo, lower_half = 4, 0, 15
+    group, number, size = FIELDS[register]
+    return _extension(10, struct.pack("!H4xHH6xHHBB", source_address, modulo, choices - 1, lower_half, group, number << 1, size))
+
+
+def _learned_constant(name: str, constant: int | Bits, use: int) -> bytes:
+    value, mask = constant if isinstance(constant, Bits) else (constant, 2 ** (8 * FIELDS[name][2]) - 1)
+    offset = (mask & -mask).bit_length() - 1
+    bits = mask.bit_count()
+    size = 2 * math.ceil(bits / 16)
+    return struct.pack("!H", _LEARN_IMMEDIATE | use | bits) + (value >> offset).to_bytes(size, "big") + _subfield(name, offset)
 
 
 def _subfield(name: str, offset: int = 0) -> bytes:

@@ -7,7 +7,7 @@ from itertools import count
 from pathlib import Path
 
 from ovnloom.agent.base.metrics import OVN_UNSUPPORTED
-from ovnloom.agent.flows import external_arp, fragments, hairpin
+from ovnloom.agent.flows import affinity, external_arp, fragments, hairpin
 from ovnloom.agent.flows.stale_connections import StaleConnections
 from ovnloom.sdk import openflow
 from ovnloom.sdk.openflow import Flow
@@ -16,10 +16,10 @@ from ovnloom.sdk.switch.flow_keeper import FlowKeeper
 from ovnloom.sdk.switch.ovs import Switch
 from ovnloom.sdk.switch.vswitchd import database_socket
 
-_COOKIES = (external_arp.COOKIE, fragments.COOKIE, hairpin.COOKIE)
+_COOKIES = (affinity.COOKIE, external_arp.COOKIE, fragments.COOKIE, hairpin.COOKIE)
 _TURNED_OFF = (
     "help for UDP fragments and first hairpin replies, announcements of IPv6 NAT addresses and of gateway failovers, "
-    "moving UDP flows to a new backend or NAT target, and the plugin flows"
+    "moving UDP flows to a new backend or NAT target, remembering clients with session affinity, and the plugin flows"
 )
 
 
@@ -30,6 +30,7 @@ class OvnFlows:
         self._switch = switch
         self.watch = PipelineWatch(database_socket(switch).parent, ovn_folder)
         self.stale_connections = StaleConnections(switch)
+        self.affinity = affinity.Affinity(switch)
 
     @property
     def warning(self) -> str:
@@ -55,6 +56,7 @@ class OvnFlows:
             tasks.create_task(keeper.run())
             if isinstance(layout, Pipeline):
                 tasks.create_task(self.stale_connections.run(layout))
+                tasks.create_task(self.affinity.run(layout))
 
     def _messages(self, layout: Pipeline | Unsupported, *, is_first: bool) -> bytes:
         """The first write also deletes the flows for another layout or of another release of ovnloom, in the same transaction."""
@@ -68,4 +70,4 @@ class OvnFlows:
     def _flows(self, pipeline: Pipeline) -> list[Flow]:
         first, *others = fragments.flows(pipeline, userspace=self._switch.userspace)
         watched = first._replace(watched=True)  # ovn-controller deletes all flows when it starts
-        return [watched, *others, *external_arp.flows(pipeline), *hairpin.flows(pipeline)]
+        return [watched, *others, *external_arp.flows(pipeline), *hairpin.flows(pipeline), *affinity.flows(pipeline)]

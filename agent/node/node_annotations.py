@@ -1,4 +1,4 @@
-"""What the agent says of its node in annotations of the Node: the chassis, its addresses, its pods' MTU, and the datapath."""
+"""What the agent says of its node in annotations of the Node: the chassis, its addresses, its pods' MTU, and what its switch can do."""
 
 from __future__ import annotations
 
@@ -17,20 +17,29 @@ from ovnloom.core.kube.client import MERGE_PATCH, ApiError, Client
 from ovnloom.core.kube.kinds import NODES
 from ovnloom.core.kube.names import CHASSIS
 from ovnloom.core.kube.wire import decode
-from ovnloom.sdk.names import JOIN_ADDRESSES, POD_MTU, TUNNEL_ADDRESSES, USERSPACE_DATAPATH
+from ovnloom.sdk.names import JOIN_ADDRESSES, POD_MTU, REMEMBERS_CLIENTS, TUNNEL_ADDRESSES, USERSPACE_DATAPATH
+from ovnloom.sdk.pipeline import Pipeline, PipelineWatch
 from ovnloom.sdk.switch.ovs import Switch
 
 log = structlog.get_logger()
 
 
 class NodeAnnotations:
-    """*changed* signals changes of the node, the host and, from now on, the switch."""
+    """*changed* signals changes of the node, the host, OVN's layout and, from now on, the switch."""
 
     def __init__(
-        self, client: Client, nodes: Cache[NodeWithConditions], node_name: str, switch: Switch, host: Host, changed: Signal
+        self,
+        client: Client,
+        nodes: Cache[NodeWithConditions],
+        node_name: str,
+        switch: Switch,
+        host: Host,
+        watch: PipelineWatch,
+        changed: Signal,
     ) -> None:
         self._client, self._nodes, self._node_name = client, nodes, node_name
         self._switch, self._host, self._changed = switch, host, changed
+        self._watch = watch
 
     async def run(self) -> None:
         """Keeps them current."""
@@ -57,4 +66,8 @@ class NodeAnnotations:
         present = node.metadata.annotations if node else values
         if values[CHASSIS] and (self._switch.userspace or USERSPACE_DATAPATH in present):
             values[USERSPACE_DATAPATH] = str(self._switch.userspace).lower()
+        if values[CHASSIS]:
+            layout = self._watch.current
+            # A new node has no layout before its first port, and must not turn the memory of the others off meanwhile.
+            values[REMEMBERS_CLIENTS] = str(isinstance(layout, Pipeline)).lower() if layout else present.get(REMEMBERS_CLIENTS, "true")
         return {key: value for key, value in values.items() if value and present.get(key) != value} or None

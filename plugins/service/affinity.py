@@ -1,7 +1,6 @@
-"""Session affinity without a memory: the client's address decides who answers it.
+"""Session affinity for a client that no node remembers (``memory.py``): its address decides who answers it.
 
-OVN can remember a client's choice too (``affinity_timeout``), but drops the packet that it learns from: a client's first connection
-hangs until TCP sends again, and longer if connection tracking takes that for an old one. So the switch hashes the client's address to a
+So its first connections agree, although the switch learns only from them, and so do all nodes. The switch hashes the address to a
 place in the list of a VIP's backends. If each backend had one place, all behind one that goes would move up, and their clients lose
 their sessions. Therefore there are more places than backends, and each place draws lots among those that are there.
 """

@@ -9,6 +9,7 @@ from functools import partial
 from ovnloom.plugins.service import balancing, model, outside, permitted, rows, trace
 from ovnloom.plugins.service.facts import client_address_warnings, facts, unmet
 from ovnloom.plugins.service.fields import FIELDS
+from ovnloom.plugins.service.memory import NODES_BY_MEMORY
 from ovnloom.plugins.service.model import ENDPOINT_SLICES, RULE_VIP, SERVICES, SWITCH_LB_RULES, Service, SwitchLbRule
 from ovnloom.plugins.service.settings import ServiceConfig
 from ovnloom.plugins.service.topology import clients
@@ -18,7 +19,6 @@ from ovnloom.plugins.service.vpcs import has_any_in, vpc_of_service
 from ovnloom.sdk import (
     IPS,
     NAMESPACES,
-    NODES,
     SUBNETS,
     VPCS,
     AddressRequest,
@@ -70,7 +70,7 @@ class ServicePlugin(Plugin):
     def resource_kinds(self) -> Iterable[Kind[Object]]:
         announced = {"announced addresses": lambda subnet: ["true"] if subnet.spec.vlan and subnet.spec.enable_external_lb_address else []}
         subnets = replace(SUBNETS, indexes={**SUBNETS_BY_BALANCING.indexes, **announced})
-        return [subnets, IPS, SERVICES, ENDPOINT_SLICES, SWITCH_LB_RULES, VIPS, NAMESPACES, NODES, VPCS]
+        return [subnets, IPS, SERVICES, ENDPOINT_SLICES, SWITCH_LB_RULES, VIPS, NAMESPACES, NODES_BY_MEMORY, VPCS]
 
     @hookimpl
     def validate(self, obj: Object, view: View) -> Iterable[str]:

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import replace
 
+from ovnloom.plugins.service import memory
 from ovnloom.plugins.service.affinity import CLIENT
 from ovnloom.plugins.service.balancing import Balancer, Target, build_balancers, socket
 from ovnloom.plugins.service.model import (
@@ -67,7 +68,7 @@ def on_switch(subnet: Subnet, vpc: str, view: View) -> Iterator[SetElement]:
 
 def balancer_rows(made: Balancer, vpc: str, view: View, *, hairpin_from_vip: bool = False) -> Iterator[Contribution]:
     """The row without its VIPs, which are said one by one: a change of one writes that one only."""
-    options = {"reject": "true", "event": "false"}
+    options = {"reject": "true", "event": "false", **memory.options(made, view)}
     if not hairpin_from_vip:
         options["hairpin_snat_ip"] = " ".join(HAIRPIN_IPS.values())
     if made.protocol == "udp" or made.cuts_connections:

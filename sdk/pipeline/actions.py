@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import math
 import struct
 from collections.abc import Iterator
 from typing import NamedTuple, TypeAlias, TypeVar
@@ -10,9 +11,11 @@ from ovnloom.sdk import openflow
 
 _INSTRUCTION_HEADER, _APPLY_ACTIONS = 8, 4
 _GROUP, _SET_FIELD, _EXPERIMENTER = 22, 25, 0xFFFF
-_LOAD, _RESUBMIT, _MASKED_LOAD, _CONNTRACK, _NAT, _CONTROLLER = 7, 14, 33, 35, 36, 37  # subtypes of Open vSwitch's extensions
+_LOAD, _RESUBMIT, _LEARN, _MASKED_LOAD, _CONNTRACK, _NAT, _CONTROLLER = 7, 14, 16, 33, 35, 36, 37  # subtypes of Open vSwitch's extensions
 _EXTENSION_HEADER = 10  # type, length, vendor and subtype
 _NAT_SOURCE, _NAT_IPV4, _NAT_IPV6 = 1, 1, 4  # a flag, and two bits for the first address of a range
+_LEARN_IMMEDIATE, _LEARN_LOAD, _LEARN_OUTPUT, _LEARN_BITS = 1 << 13, 1 << 11, 1 << 12, 0x3FF  # in the header of what learn sets
+_SUBFIELD = 6  # bytes that name a part of a field
 _USERDATA = 3  # a property of the action controller
 _FIELD_NAMES = {(group, number): name for name, (group, number, _) in openflow.FIELDS.items()}
 
@@ -39,6 +42,15 @@ class SourceNat(NamedTuple):
     address: bytes
 
 
+class Learn(NamedTuple):
+    """Adds a flow to *table*. *matched* and *loaded* are the constants in that flow, in their order. *idle_timeout* is in seconds."""
+
+    table: int
+    idle_timeout: int
+    matched: tuple[int, ...]
+    loaded: tuple[int, ...]
+
+
 class ToController(NamedTuple):
     """Asks ovn-controller for its action number *opcode*. *actions* are what it applies to a packet that it makes."""
 
@@ -57,7 +69,7 @@ class Other(NamedTuple):
     encoded: bytes
 
 
-Action: TypeAlias = SetField | Resubmit | Group | SourceNat | ToController | Other
+Action: TypeAlias = SetField | Resubmit | Group | SourceNat | Learn | ToController | Other
 Wanted = TypeVar("Wanted", bound=Action)
 
 
@@ -144,6 +156,22 @@ def _nat(body: bytes) -> SourceNat | None:
     return SourceNat(body[6 : 6 + size])
 
 
+def _learn(body: bytes) -> Learn:
+    idle_timeout, table = struct.unpack_from("!H14xB", body)
+    matched: list[int] = []
+    loaded: list[int] = []
+    rest = body[22:]
+    while header := int.from_bytes(rest[:2], "big"):
+        size = _SUBFIELD
+        if header & _LEARN_IMMEDIATE:
+            size = 2 * math.ceil((header & _LEARN_BITS) / 16)
+            constants = loaded if header & _LEARN_LOAD else matched
+            constants.append(int.from_bytes(rest[2 : 2 + size], "big"))
+        destination_size = 0 if header & _LEARN_OUTPUT else _SUBFIELD
+        rest = rest[2 + size + destination_size :]
+    return Learn(table, idle_timeout, tuple(matched), tuple(loaded))
+
+
 def _controller(body: bytes) -> ToController | None:
     for kind, encoded in _elements(body[6:]):
         if kind == _USERDATA:
@@ -152,4 +180,12 @@ def _controller(body: bytes) -> ToController | None:
     return None
 
 
-_EXTENSIONS = {_LOAD: _load, _RESUBMIT: _resubmit, _MASKED_LOAD: _set_field, _CONNTRACK: _conntrack, _NAT: _nat, _CONTROLLER: _controller}
+_EXTENSIONS = {
+    _LOAD: _load,
+    _RESUBMIT: _resubmit,
+    _LEARN: _learn,
+    _MASKED_LOAD: _set_field,
+    _CONNTRACK: _conntrack,
+    _NAT: _nat,
+    _CONTROLLER: _controller,
+}

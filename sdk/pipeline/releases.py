@@ -23,6 +23,7 @@ class Tables:
     lb_hairpin: int
     lb_hairpin_reply: int
     snat_hairpin: int
+    lb_affinity: int = 78
 
 
 @dataclass(frozen=True, slots=True)
@@ -57,6 +58,7 @@ _25_03_0 = Release(
         "ls_in_qos": 11,
         "ls_in_lb_aff_check": 12,
         "ls_in_lb": 13,
+        "ls_in_lb_aff_learn": 14,
         "ls_in_nat_hairpin": 16,
         "ls_in_acl_after_lb_eval": 18,
         "ls_in_acl_after_lb_action": 20,
@@ -73,6 +75,7 @@ _25_03_0 = Release(
         "lr_in_ip_input": 3,
         "lr_in_lb_aff_check": 8,
         "lr_in_dnat": 9,
+        "lr_in_lb_aff_learn": 10,
         "lr_in_ip_routing": 15,
         "lr_in_ip_routing_ecmp": 16,
         "lr_in_policy": 17,
@@ -97,6 +100,7 @@ _26_03_0 = Release(
         "ls_in_qos": 12,
         "ls_in_lb_aff_check": 14,
         "ls_in_lb": 15,
+        "ls_in_lb_aff_learn": 16,
         "ls_in_nat_hairpin": 18,
         "ls_in_acl_after_lb_eval": 20,
         "ls_in_acl_after_lb_action": 22,
@@ -113,6 +117,7 @@ _26_03_0 = Release(
         "lr_in_ip_input": 3,
         "lr_in_lb_aff_check": 9,
         "lr_in_dnat": 10,
+        "lr_in_lb_aff_learn": 11,
         "lr_in_ip_routing": 16,
         "lr_in_ip_routing_ecmp": 17,
         "lr_in_policy": 18,
@@ -141,6 +146,9 @@ INPORT = "reg14"
 OUTPORT = "reg15"
 OBSERVATION_POINT = "reg3"  # from the evaluation of an ACL on; OVN uses it only for samples of its own
 SCRATCH = "reg9"  # in use, so save it on the stack
+SESSION_BITS = "reg9"  # around load balancing; see below
+REMEMBERED_ADDRESS = {4: "reg4", 6: "xxreg1"}  # the backend that the table lb_affinity has found, by IP version
+LB_PORT = "reg2"  # in the lower half, the port of that backend. After load balancing it is that of the VIP
 FREE_IN_EGRESS = "reg7"
 ACL_VERDICT = "reg8"  # of a switch
 ECMP = "reg8"  # of a router: the group, and in the upper half its member
@@ -160,9 +168,14 @@ DROP_IF_DENIED = 1 << 9
 BLOCK_IF_DENIED = 1 << 10  # also marks the connection
 HAIRPIN_REPLY = 1 << 12
 
+# In SESSION_BITS
+KNOWN_SESSION = 1 << 6
+FREE_SESSION_BITS = (1 << 12, 1 << 13, 1 << 14, 1 << 15)
+
 # In FLAGS. OVN clears them on the way to the next switch or router.
 LOOPBACK = 1 << 0  # a router has routed the packet, or a switch sends it back to its port
 HAIRPIN_FOUND = 1 << 7  # the answer of the tables lb_hairpin and lb_hairpin_reply
+SESSION_FOUND = 1 << 14  # the answer of the table lb_affinity
 FREE_FLAGS = (1 << 25, 1 << 26, 1 << 27)
 
 BALANCED = 1 << 1  # in ct_mark: a load balancer has translated the connection
@@ -174,3 +187,4 @@ ADVERTISE_NEIGHBOR = 3  # the opcode of the action nd_na
 # Tables that OVN does not use. deploy/image/scripts/flows.py has 250.
 FRAGMENTS_TABLE = 240
 SAMPLING_TABLES = (241, 242, 243, 244)
+AFFINITY_TABLES = (245, 246, 247, 248, 249)

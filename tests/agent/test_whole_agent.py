@@ -23,7 +23,7 @@ from ovnloom.core.plugin_host import packages
 from ovnloom.core.plugin_host.loading import load
 from ovnloom.core.plugin_host.plugins import AGENT
 from ovnloom.plugins.nat.model import NODE_GATEWAY, NODE_GATEWAY_LABEL
-from ovnloom.sdk.names import JOIN_ADDRESSES, POD_MTU, TUNNEL_ADDRESSES, USERSPACE_DATAPATH
+from ovnloom.sdk.names import JOIN_ADDRESSES, POD_MTU, REMEMBERS_CLIENTS, TUNNEL_ADDRESSES, USERSPACE_DATAPATH
 from tests.agent.conftest import NODE_NOTES, PATIENCE, POD_NOTES, P
 from tests.agent.node import Node, need_node, sh, wait
 from tests.functional.apiserver import ApiServer, crds
@@ -103,6 +103,7 @@ async def test_from_a_bare_node_to_a_pod_and_a_restart_without_a_write(a_node: N
         told = await asyncio.wait_for(agent.objects.until(lambda: told_of(agent)), PATIENCE)
         assert (told[f"{P}chassis"], told[TUNNEL_ADDRESSES], told[POD_MTU]) == ("chassis-1", "192.0.2.1", str(agent.host.mtu))
         assert (told[USERSPACE_DATAPATH], told[JOIN_ADDRESSES]) == ("true", NODE_NOTES["ip_address"])
+        assert told[REMEMBERS_CLIENTS] == "true"
         written = agent.client.writes
         assert written <= 3, "the MTU and the addresses on join may be known later than the rest"
         await asyncio.to_thread(api.request, "PATCH", "/api/v1/nodes/node1/status", unavailable("True"), content_type=MERGE)

@@ -18,7 +18,7 @@ from ovnloom.core.kube.names import CHASSIS, OWNER_UID
 from ovnloom.core.ovn.session import Session
 from ovnloom.core.plugin_host.plugins import Plugin
 from ovnloom.sdk.internal.kernel import netns
-from ovnloom.sdk.names import POD_MTU
+from ovnloom.sdk.names import POD_MTU, REMEMBERS_CLIENTS
 from ovnloom.sdk.service_ranges import SERVICE_CIDRS
 from ovnloom.sdk.simulation.dry_run import plain
 from ovnloom.sdk.testing import node
@@ -79,6 +79,7 @@ class LiveCluster:
         if self.results:  # with a Pod, the node has a logical switch, which tells the agent OVN's layout
             watch = self.bed.agent.ovn_flows.watch
             await asyncio.wait_for(watch.changes.wait_for(lambda: watch.current), PATIENCE)
+            await asyncio.wait_for(self.bed.agent.ovn_flows.affinity.written(), PATIENCE)
         if self._revalidates:
             await asyncio.to_thread(wait_for_revalidation, self.bed.node.appctl)
             await asyncio.wait_for(self.bed.agent.ovn_flows.stale_connections.deleted(), PATIENCE)
@@ -116,7 +117,7 @@ async def live_cluster(bed: Bed, *plugins: type[Plugin] | Plugin) -> AsyncIterat
             outside = stack.enter_context(_outside(f"{bed.node.home.name}-out"))
             ovn = Bridge(databases, session, *plugins)  # type: ignore[arg-type]  # it only wants ``nbctl``
             made = LiveCluster(bed, ovn, outside, stack)
-            own = node("node1", annotations={CHASSIS: "chassis-1", POD_MTU: "1500"})
+            own = node("node1", annotations={CHASSIS: "chassis-1", REMEMBERS_CLIENTS: "true", POD_MTU: "1500"})
             own["status"] = {"addresses": [{"type": "InternalIP", "address": address} for address in NODE_IPS]}
             stack.callback(asyncio.create_task(bed.agent.ovn_flows.run()).cancel)
             await made.apply({"apiVersion": "kubeovn.io/v1", "kind": "Subnet", "metadata": {"name": "join"}, "spec": JOIN}, own)

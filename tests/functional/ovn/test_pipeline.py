@@ -11,7 +11,7 @@ from pathlib import Path
 import pytest
 
 from ovnloom.agent.base.metrics import OVN_UNSUPPORTED
-from ovnloom.agent.flows import fragments, hairpin
+from ovnloom.agent.flows import affinity, fragments, hairpin
 from ovnloom.plugins.nat import announcements
 from ovnloom.sdk.pipeline import Pipeline, PipelineWatch, Unsupported, releases
 from ovnloom.sdk.pipeline import watch as pipeline_watch
@@ -23,7 +23,7 @@ from tests.functional.probes import PATIENCE
 
 __all__ = ["a_node", "bed"]
 pytestmark = [pytest.mark.node, pytest.mark.ovn]
-OUR_COOKIES = {fragments.COOKIE, hairpin.COOKIE, announcements.COOKIE}
+OUR_COOKIES = {affinity.COOKIE, fragments.COOKIE, hairpin.COOKIE, announcements.COOKIE}
 
 
 def bridge_flows(live: LiveCluster) -> list[tuple[int, int, str]]:
@@ -60,11 +60,14 @@ async def test_each_stage_is_in_the_table_that_the_release_names(bed: Bed) -> No
             assert tables[stage] == pipeline.table(stage), stage
 
         text = "\n".join(text for _, _, text in of_ovn)
-        assert not {releases.FRAGMENTS_TABLE, *releases.SAMPLING_TABLES} & {table for _, table, _ in of_ovn}
+        assert not {releases.FRAGMENTS_TABLE, *releases.SAMPLING_TABLES, *releases.AFFINITY_TABLES} & {table for _, table, _ in of_ovn}
         masks = re.findall(r"reg10=\w+/(0x\w+)", text) + re.findall(r"/(0x\w+)->reg10", text)
         assert masks
         for mask in masks:
             assert not int(mask, 16) & sum(releases.FREE_FLAGS), mask
+
+        for mask in re.findall(r"reg9=\w+/(0x\w+)", text) + re.findall(r"/(0x\w+)->reg9", text):
+            assert not int(mask, 16) & sum(releases.FREE_SESSION_BITS), mask
 
         for cookie, table, flow in of_ovn:
             if "_out_" in stage_of.get(cookie, "") and table == tables[stage_of[cookie]]:

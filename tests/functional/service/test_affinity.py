@@ -1,4 +1,4 @@
-"""Many clients of a Service with affinity: real packets through a switch in user space, none of which is lost."""
+"""Many clients of a Service with affinity, on a node that does not remember them: real packets, none of which is lost."""
 
 from __future__ import annotations
 
@@ -12,8 +12,8 @@ from ovnloom.core.base import net
 from ovnloom.core.kube.kinds import PODS
 from ovnloom.core.kube.names import OWN_ADDRESSES_ONLY
 from ovnloom.core.ovn.session import Session
-from ovnloom.sdk.names import ALLOW_ANY_SENDER
-from ovnloom.sdk.testing import pod
+from ovnloom.sdk.names import ALLOW_ANY_SENDER, CHASSIS
+from ovnloom.sdk.testing import node, pod
 from tests.functional.acl.chassis import Chassis
 from tests.functional.ovn_server import Ovn
 from tests.functional.service.bridge import Bridge
@@ -92,6 +92,7 @@ async def test_every_first_packet_arrives_and_clients_stay(ovn: Ovn) -> None:
     await bridge.apply(
         {"apiVersion": "kubeovn.io/v1", "kind": "Subnet", "metadata": {"name": "dual"}, "spec": DUAL}, *MANY, *map(pod, ENDPOINTS)
     )
+    await bridge.apply(node("n1", "192.168.0.2", annotations={CHASSIS: "n1"}))
     protocols = ("tcp", "udp")
     ports = [{"name": protocol, "port": 80, "protocol": protocol.upper()} for protocol in protocols]
     numbers = [{"name": protocol, "port": 8080, "protocol": protocol.upper()} for protocol in protocols]

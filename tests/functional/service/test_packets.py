@@ -8,7 +8,8 @@ import pytest
 
 from ovnloom.core.kube.kinds import PODS, SUBNETS
 from ovnloom.plugins.service.model import SERVICES
-from ovnloom.sdk.testing import pod
+from ovnloom.sdk.names import CHASSIS
+from ovnloom.sdk.testing import node, pod
 from tests.functional.service.bridge import Bridge
 from tests.plugins.service.words import endpoint, piece, service
 
@@ -46,7 +47,8 @@ async def test_udp_without_endpoints_is_refused_by_icmp(bridge: Bridge) -> None:
     assert bridge.ovn.sbctl("--bare", "--columns=options", "find", "Load_Balancer").count("ct_flush=true") == 1
 
 
-async def test_affinity_hashes_the_client_and_drops_nothing(bridge: Bridge) -> None:
+async def test_affinity_only_hashes_the_client_while_a_node_has_an_earlier_agent(bridge: Bridge) -> None:
+    await bridge.apply(node("n1", "192.168.0.2", annotations={CHASSIS: "n1"}))
     ends = {family: [f"{head}{n}" for n in (2, 3)] for family, head in (("IPv4", "192.168.0."), ("IPv6", "fd00:9::"))}
     both: dict[str, Any] = {"clusterIP": "10.96.0.10", "clusterIPs": ["10.96.0.10", "fd00:96::10"]}
     await bridge.apply(pod("a"), service(**both, sessionAffinity="ClientIP"))

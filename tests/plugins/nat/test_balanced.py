@@ -9,7 +9,8 @@ import pytest
 
 from ovnloom.plugins.nat.rules import ROUTER_LB_RULES
 from ovnloom.plugins.service.model import SERVICES, SWITCH_LB_RULES
-from ovnloom.sdk.testing import FakeCluster, pod
+from ovnloom.sdk.names import REMEMBERS_CLIENTS
+from ovnloom.sdk.testing import FakeCluster, node, pod
 from tests.copies import built_once
 from tests.plugins.nat.test_rules import E1, NAT, A, B, dnat
 from tests.plugins.nat.test_rules import why as why_of
@@ -45,7 +46,7 @@ def status(cluster: FakeCluster, name: str = "web") -> dict[str, Any]:
 
 
 def test_pods_are_found_by_their_labels(cluster: FakeCluster) -> None:
-    cluster.apply(rule(ports=[HTTP, DNS], sessionAffinity="ClientIP"))
+    cluster.apply(node("n1", annotations={REMEMBERS_CLIENTS: "true"}), rule(ports=[HTTP, DNS], sessionAffinity="ClientIP"))
     made = cluster.get(SERVICES, "rlr-web", "shop")
     assert made.spec.selector == {"app": "web"} and made.metadata.annotations["ovn.kubernetes.io/router_lb_vip"] == E1
     ports = [{"name": "http", "protocol": "TCP", "port": 8080}, {"name": "dns", "protocol": "UDP", "port": 5353}]

@@ -126,30 +126,30 @@ def test_a_service_without_endpoints_refuses(world: FakeCluster) -> None:
     assert vips(world) == {"10.96.0.10:80": ""}
 
 
-@pytest.mark.parametrize("config", [None, {"clientIP": {"timeoutSeconds": 7}}, {"clientIP": {"timeoutSeconds": 86400}}])
-def test_affinity_loses_no_packet(world: FakeCluster, config: dict[str, Any] | None) -> None:
-    """With affinity_timeout OVN drops the packet it learns from, so a client's address decides by itself."""
+@pytest.mark.parametrize(("asked", "timeout"), [(None, "10800"), (7, "7"), (86400, "65535")])
+def test_affinity_has_a_timeout_and_a_hash(world: FakeCluster, asked: int | None, timeout: str) -> None:
+    config = {"clientIP": {"timeoutSeconds": asked}} if asked else None
     world.apply(service(sessionAffinity="ClientIP", sessionAffinityConfig=config), piece(endpoint("10.16.0.9")))
     row = world.rows("Load_Balancer")["default/web:tcp"]
-    assert "affinity_timeout" not in row["options"]
+    assert row["options"]["affinity_timeout"] == timeout
     assert row["selection_fields"] == {"ip_src", "ipv6_src"}
     assert vips(world) == {"10.96.0.10:80": "10.16.0.9:8080"}
     world.apply(service(sessionAffinity="None", sessionAffinityConfig=None))
-    assert not world.rows("Load_Balancer")["default/web:tcp"]["selection_fields"]
+    row = world.rows("Load_Balancer")["default/web:tcp"]
+    assert not row["selection_fields"] and "affinity_timeout" not in row["options"]
 
 
-def test_rows_that_remember_clients_change_over(world: FakeCluster) -> None:
+def test_rows_with_only_a_hash_change_over(world: FakeCluster) -> None:
     """What an older controller wrote is changed like any row, and the others are not written."""
     world.apply(service(sessionAffinity="ClientIP"), service("plain", clusterIP="10.96.0.11"), piece(endpoint("10.16.0.9")))
     key = RowKey("Load_Balancer", "default/web:tcp")
     uuid = world.database.replica.by_key(key)
     assert uuid
-    options = {**world.rows("Load_Balancer")["default/web:tcp"]["options"], "affinity_timeout": "10800"}
-    world.database.commit([Update(key.table, uuid, {"options": options, "selection_fields": frozenset()})])
+    options = dict(world.rows("Load_Balancer")["default/web:tcp"]["options"])
+    del options["affinity_timeout"]
+    world.database.commit([Update(key.table, uuid, {"options": options})])
     written = world.database.transactions
-    row = world.restarted().rows("Load_Balancer")["default/web:tcp"]
-    assert "affinity_timeout" not in row["options"]
-    assert row["selection_fields"] == {"ip_src", "ipv6_src"}
+    assert world.restarted().rows("Load_Balancer")["default/web:tcp"]["options"]["affinity_timeout"] == "10800"
     assert world.database.transactions == written + 1
 
 
