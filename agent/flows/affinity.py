@@ -127,7 +127,7 @@ def _remember(backend: Backend) -> Flow:
     at_address = Flow(cookie, 2, vip.match, table=_BY_ADDRESS)
     lessons = learn(at_address, loads=chosen, seconds=backend.timeout)
     if backend.timeout < _LONGEST_TIMEOUT:
-        timed_out = {**chosen, ovn.SESSION_BITS: Bits(_TIMED_OUT, _TIMED_OUT)}
+        timed_out: Match = {**chosen, ovn.SESSION_BITS: Bits(_TIMED_OUT, _TIMED_OUT)}
         lessons += learn(at_address._replace(priority=1), loads=timed_out, seconds=min(backend.timeout + _AFTER_TIMEOUT, _LONGEST_TIMEOUT))
     match = {**_NEW, "eth_type": vip.ethertype, family.original_destination: vip.address, family.destination: backend.address}
     if not backend.protocol:
@@ -230,7 +230,8 @@ class _Writer:
         if update.event == INITIAL:
             self._present[update.cookie] = update.table
             self._surplus.add(update.cookie)
-        elif update.event == REMOVED and self._present.pop(update.cookie, None):
+        elif update.event == REMOVED and update.cookie in self._present:
+            del self._present[update.cookie]
             self._has_lost_flows = True
 
     def _count(self, backend: Backend, step: int) -> None:

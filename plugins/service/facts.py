@@ -54,15 +54,18 @@ def facts(service: Service, view: View, cluster: ClusterConfig) -> Iterator[str]
 
 
 def client_address_warnings(service: Service, found: Iterable[Target], view: View) -> Iterator[str]:
-    """A message for each Subnet whose endpoints do not see the clients of another program's load balancer, although *service* asks so."""
-    if service.spec.external_traffic_policy != "Local" or not service.ingress_addresses:
+    """Yields a message for each Subnet whose endpoints do not see the clients that nodes forward, although *service* asks so."""
+    is_forwarded = service.ingress_addresses or service.has_local_node_ports
+    if service.spec.external_traffic_policy != "Local" or not is_forwarded:
         return
     for name in sorted({target.lease.subnet for target in found if target.lease}):
-        if (subnet := view.get(SUBNETS, name)) and subnet.spec.vlan and not subnet.routed_by_vpc:
-            yield (
-                f"spec.externalTrafficPolicy: Pods in Subnet {name} see a node's address instead of the client's, because their replies "
-                "on the VLAN would not pass the node; to keep the client's address, put them into a Subnet without spec.vlan"
-            )
+        subnet = view.get(SUBNETS, name)
+        problem = f"spec.externalTrafficPolicy: Pods in Subnet {name} see a node's address instead of the client's, because their replies"
+        fix = "to keep the client's address, put them into a Subnet"
+        if subnet and subnet.spec.vlan and not subnet.routed_by_vpc:
+            yield f"{problem} on the VLAN would not pass the node; {fix} without spec.vlan"
+        elif subnet and subnet.spec.gateway_type == "centralized":
+            yield f"{problem} may leave through the gateway node; {fix} with spec.gatewayType: distributed"
 
 
 def unmet(rule: SwitchLbRule, view: View, default_vpc: str) -> Iterator[str]:

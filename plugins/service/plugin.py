@@ -170,7 +170,7 @@ class ServicePlugin(Plugin):
         if lease := balancing.external_lease(service, view):
             yield from outside.contributions(service, lease, targets, vpc, view, self.cluster.node_switch)
             return
-        for message in client_address_warnings(service, targets, view):
+        for message in client_address_warnings(service, targets if in_default_vpc else (), view):
             view.warn(message, "ServedInPart")
         is_forwarded = service.spec.type == "NodePort" or service.ingress_addresses
         if is_forwarded and not in_default_vpc and has_any_in(vpc, targets, view):

@@ -15,6 +15,7 @@ from ovnloom.plugins.subnet.plugin import SubnetPlugin
 from ovnloom.plugins.underlay.plugin import UnderlayPlugin
 from ovnloom.plugins.vpc.plugin import VpcPlugin
 from ovnloom.sdk.testing import FakeCluster, pod
+from tests.copies import default_cluster
 from tests.plugins.conftest import NODE
 from tests.plugins.service.test_topology import node, variables
 from tests.plugins.service.words import endpoint, members, piece, service, vips
@@ -101,3 +102,12 @@ def test_a_vlan_without_a_router_port_asks_external_addresses_as_hosts_do() -> N
     assert on("ovn-default") == on("wire") == everything, "it reaches such endpoints"
     nodes.delete(SUBNETS, "wire")
     assert on("ovn-default") == everything and set(nodes.rows("Load_Balancer_Group")) == {"cluster-ovn-cluster"}
+
+
+def test_it_is_told_that_pods_of_a_centralized_subnet_do_not_see_their_clients() -> None:
+    cluster = default_cluster()
+    central = manifest("Subnet", "central", cidrBlock="10.70.0.0/24", namespaces=["default"], gatewayType="centralized", gatewayNode="n1")
+    cluster.apply(central, pod("web"), piece(endpoint("10.70.0.2", "web")), service(type="NodePort"))
+    assert not [failure for failure in cluster.failures if failure.key.resource == SERVICES.resource]
+    cluster.apply(by_node_port())
+    assert "Pods in Subnet central see a node's address instead of the client's" in cluster.failures[-1].message
