@@ -9,7 +9,7 @@ from ovnloom.plugins.service.model import HEALTH_CHECK
 from ovnloom.sdk import NODES, Node, View, register_limit
 from ovnloom.sdk.names import CHASSIS, REMEMBERS_CLIENTS
 
-MAX_REMEMBERED = register_limit("Service", "endpoints with session affinity", "endpoints, times a protocol's ports and addresses", 2_000)
+MAX_REMEMBERED = register_limit("Service", "endpoints with session affinity", "endpoints, times a protocol's ports and addresses", 2_500)
 _WITHOUT_MEMORY = "without memory of clients"
 
 

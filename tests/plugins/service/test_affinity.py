@@ -60,7 +60,7 @@ def test_a_very_large_service_is_told_that_it_has_only_the_hash(world: FakeClust
     assert remembers(world)
     world.apply(piece(*endpoints))
     assert not remembers(world)
-    assert "it has more than 2000 endpoints" in world.failures[-1].message
+    assert "it has more than 2500 endpoints" in world.failures[-1].message
 
 
 def test_endpoints_that_differ_by_node_have_only_the_hash(world: FakeCluster) -> None:
