@@ -22,6 +22,7 @@ log = structlog.get_logger()
 
 INITIAL, ADDED, REMOVED, MODIFIED, _PAUSED, _RESUMED = 0, 1, 2, 3, 5, 6  # events of a monitor
 _VERSION, _MULTIPART_REQUEST, _MULTIPART_REPLY, _FLOW_MONITOR = 5, 18, 19, 16
+_TIMEOUTS = (0, 1)  # reasons for a removal: idle and hard
 _LONGEST_PAUSE = 5.0  # seconds between two connections
 Serve = Callable[[asyncio.StreamReader, asyncio.StreamWriter], Awaitable[None]]
 Send = Callable[[int, bytes], None]  # takes the type of a message, and its body
@@ -37,13 +38,15 @@ class Pattern(NamedTuple):
 
 
 class Update(NamedTuple):
-    """*flow* identifies the flow: its table, priority and match."""
+    """*flow* identifies the flow: its table, priority and match. *hard_timeout* is in seconds. *expired*: a timeout has removed it."""
 
     event: int
     flow: bytes
     fields: Sequence[Field]
     instructions: bytes
     cookie: int = 0
+    hard_timeout: int = 0
+    expired: bool = False
 
     @property
     def table(self) -> int:
@@ -57,6 +60,12 @@ class Update(NamedTuple):
         """The body of a ``FLOW_MOD`` that gives the flow these *actions*. It does nothing if the flow is gone or has another cookie."""
         match = self.flow[3:]
         return openflow.modification(openflow.Flow(self.cookie, self.priority, {}, actions, self.table), match + bytes(-len(match) % 8))
+
+    def added_again(self) -> bytes:
+        """Returns the body of a ``FLOW_MOD`` that adds the flow with its whole hard timeout."""
+        match = self.flow[3:]
+        flow = openflow.Flow(self.cookie, self.priority, {}, table=self.table)
+        return openflow.addition(flow, match + bytes(-len(match) % 8), self.hard_timeout) + self.instructions
 
     def exact(self, *names: str) -> bytes:
         """The value of whichever of these fields the flow matches without a mask; empty if there is none."""
@@ -152,4 +161,6 @@ def _updates(data: bytes) -> Iterator[Update]:
         update, data = data[:length], data[length:]
         end = 24 + int.from_bytes(update[26:28], "big")  # of the match
         flow, cookie = update[4:5] + update[10:12] + update[24:end], int.from_bytes(update[16:24], "big")
-        yield Update(event, flow, list(openflow.fields(update[28:end])), update[end + -end % 8 :], cookie)
+        hard_timeout = int.from_bytes(update[8:10], "big")
+        expired = event == REMOVED and update[5] in _TIMEOUTS
+        yield Update(event, flow, list(openflow.fields(update[28:end])), update[end + -end % 8 :], cookie, hard_timeout, expired)

@@ -151,6 +151,11 @@ def bundle(changes: Iterable[bytes]) -> bytes:
     return part(_BUNDLE_CONTROL, _OPEN) + added + part(_BUNDLE_CONTROL, _COMMIT)
 
 
+def addition(flow: Flow, match: bytes, hard_timeout: int) -> bytes:
+    """Returns the body of a ``FLOW_MOD`` that adds *flow* with an encoded *match*, for *hard_timeout* seconds."""
+    return _flow_mod(flow, _ADD, match, hard_timeout)
+
+
 def modification(flow: Flow, match: bytes) -> bytes:
     return _flow_mod(flow, _MODIFY_STRICT, match)
 
@@ -319,9 +324,11 @@ def _extension(subtype: int, body: bytes) -> bytes:
     return struct.pack("!HHIH", 0xFFFF, 10 + len(body), _VENDOR, subtype) + body
 
 
-def _flow_mod(flow: Flow, command: int, match: bytes) -> bytes:
+def _flow_mod(flow: Flow, command: int, match: bytes, hard_timeout: int = 0) -> bytes:
     mask, flags = 0 if command == _ADD else _WHOLE_COOKIE, _TELL_REMOVAL if flow.watched else 0
-    head = struct.pack("!QQBBHHHIIIH2x", flow.cookie, mask, flow.table, command, 0, 0, flow.priority, _NOBODY, _NOBODY, _NOBODY, flags)
+    head = struct.pack(
+        "!QQBBHHHIIIH2x", flow.cookie, mask, flow.table, command, 0, hard_timeout, flow.priority, _NOBODY, _NOBODY, _NOBODY, flags
+    )
     return head + match + (struct.pack("!HH4x", _APPLY_ACTIONS, 8 + len(flow.actions)) + flow.actions if flow.actions else b"")
 
 

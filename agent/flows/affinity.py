@@ -36,7 +36,7 @@ _AFTER_TIMEOUT = 3600  # seconds for which a client's former backend is known
 _LONGEST_TIMEOUT = 65535
 _BEFORE_OVN = 65532  # a priority
 _REMEMBER, _BY_ADDRESS, _BY_PORT, _CHECK, _DRAW = ovn.AFFINITY_TABLES
-_WRITTEN_TABLES = (_REMEMBER, _CHECK, _DRAW)  # the switch fills the others
+_WRITTEN_TABLES, _LEARNED_TABLES = (_REMEMBER, _CHECK, _DRAW), (_BY_ADDRESS, _BY_PORT)
 _TIMED_OUT, _DRAWN, _SEEN_IN_SWITCH, _SEEN_IN_ROUTER = ovn.FREE_SESSION_BITS
 _LEARNING_STAGES = {"ls_in_lb_aff_learn": _SEEN_IN_SWITCH, "lr_in_lb_aff_learn": _SEEN_IN_ROUTER}
 _NEW: Match = {"ct_state": Bits(0x21, 0x21)}  # and tracked
@@ -186,7 +186,10 @@ def _backend(flow: Update, pipeline: Pipeline) -> Backend | None:
 
 
 class _Writer:
-    """Serves one connection to the bridge. Flows that are right stay as they are, so a restart of the agent moves no client."""
+    """Serves one connection to the bridge.
+
+    No restart moves a client: flows that are right stay as they are, and those that a new ovn-controller deletes are written again.
+    """
 
     def __init__(self, pipeline: Pipeline, send: Send, changed: Callable[[], None]) -> None:
         self.echoes = 0  # that the switch has answered
@@ -198,8 +201,13 @@ class _Writer:
         self._present: dict[int, int] = {}  # the table of each cookie
         self._surplus: set[int] = set()
         self._has_lost_flows = False
+        self._learned: dict[bytes, Update] = {}  # a copy of the switch's memory
+        self._forgotten: set[bytes] = set()  # of these, what has been deleted before its time
 
     def update(self, update: Update) -> None:
+        if update.table in _LEARNED_TABLES:
+            self._learned_flow_changed(update)
+            return
         if update.table in _WRITTEN_TABLES:
             self._own_flow_changed(update)
             return
@@ -210,6 +218,9 @@ class _Writer:
             self._count(backend, 1)
 
     def settled(self) -> None:
+        for flow in self._forgotten:
+            self._send(FLOW_MOD, self._learned[flow].added_again())
+        self._forgotten.clear()
         vips, self._changed_vips = self._changed_vips, set()
         if self._has_lost_flows:
             vips.update(self._wanted)
@@ -225,8 +236,17 @@ class _Writer:
     def request_echo(self) -> None:
         self._send(ECHO_REQUEST, b"")
 
+    def _learned_flow_changed(self, update: Update) -> None:
+        self._forgotten.discard(update.flow)
+        if update.expired:
+            self._learned.pop(update.flow, None)
+        elif update.event != REMOVED:
+            self._learned[update.flow] = update._replace(fields=())
+        elif update.flow in self._learned:
+            self._forgotten.add(update.flow)
+
     def _own_flow_changed(self, update: Update) -> None:
-        """Notes what an earlier agent has left, and what is deleted: ovn-controller deletes all flows when it starts."""
+        """Notes what an earlier agent has left, and what somebody else deletes."""
         if update.event == INITIAL:
             self._present[update.cookie] = update.table
             self._surplus.add(update.cookie)
@@ -274,8 +294,9 @@ class Affinity:
         """Runs until cancelled."""
         of_ovn = [Pattern({ovn.SESSION_BITS: Bits(0, ovn.KNOWN_SESSION)}, table=pipeline.table(stage)) for stage in _LEARNING_STAGES]
         own = [Pattern({}, instructions=False, table=table) for table in _WRITTEN_TABLES]
+        learned = [Pattern({}, table=table) for table in _LEARNED_TABLES]
         try:
-            await monitor_flows(self._switch, "affinity", [*of_ovn, *own], partial(self._connected, pipeline))
+            await monitor_flows(self._switch, "affinity", [*of_ovn, *own, *learned], partial(self._connected, pipeline))
         finally:
             self._writer = None
             self._changes.changed()

@@ -219,7 +219,7 @@ async def test_a_pod_reaches_itself_and_a_stream_needs_no_reply(served: Served) 
 
 
 async def test_the_flows_return_after_restarts(served: Served) -> None:
-    """A new agent finds its flows, and what the switch has learned. A new ovn-controller deletes both."""
+    """A new agent finds its flows, and what the switch has learned. A new ovn-controller deletes both, and the agent writes them again."""
     live, flows = served.live, served.live.bed.agent.ovn_flows
 
     def written() -> set[int]:
@@ -241,7 +241,11 @@ async def test_the_flows_return_after_restarts(served: Served) -> None:
     assert written() == before
     assert set(await served.ask(DATA)) == {"w"}
 
+    node.run("ovs-ofctl", "add-flow", f"unix:{node.home}/br-int.mgmt", "table=251,cookie=7,actions=drop")
     await restart_controller(live, "ovn-controller", lambda layout: isinstance(layout, Pipeline))
+    assert 7 not in {cookie for cookie, _, _ in bridge_flows(live)}, "it has deleted all flows"
+    assert written() == before
+    assert set(await served.ask(DATAGRAMS)) == {"w"}
     await served.serve("z")
     assert set(await served.ask(DATAGRAMS)) == {"z"}
     await served.serve(PODS)
