@@ -173,7 +173,7 @@ class ServicePlugin(Plugin):
         for message in client_address_warnings(service, targets if in_default_vpc else (), view):
             view.warn(message, "ServedInPart")
         is_forwarded = service.spec.type == "NodePort" or service.ingress_addresses
-        if is_forwarded and not in_default_vpc and has_any_in(vpc, targets, view):
+        if is_forwarded and not in_default_vpc and (not targets or has_any_in(vpc, targets, view)):
             view.warn(f"spec.type: nodes forward no connections into Vpc {vpc}; {INTO_CUSTOM_VPC}", "ServedInPart")
 
     def _subnet(self, subnet: Subnet, view: View) -> Iterator[Contribution]:

@@ -31,7 +31,7 @@ from ovnloom.core.plugin_host.loading import load
 from ovnloom.core.plugin_host.plugins import CONTROLLER, Plugin
 from ovnloom.core.reading.view import View
 from ovnloom.sdk import testing
-from ovnloom.sdk.names import LOAD_BALANCER_CLASS
+from ovnloom.sdk.names import IP_ADDRESS, LOAD_BALANCER_CLASS, LOGICAL_SWITCH
 from ovnloom.sdk.simulation import dry_run, memory
 from ovnloom.sdk.testing import FakeCluster, cluster_with, pod
 from tests.plugins.acl.words import admin_policy, network_policy, security_group, subnet
@@ -196,6 +196,17 @@ LIMITED: dict[str, Maker] = {
         service([0]),
         endpoints(ns, hints={"forZones": [{"name": "a"}]}),
     ],
+    "Service endpoints with session affinity endpoints, times a protocol's ports and addresses": lambda ns: [
+        service([0], sessionAffinity="ClientIP"),
+        endpoints(ns),
+    ],
+    "Service endpoints of a load balancer characters for their names, addresses and ports": lambda ns: [
+        *(gateway(1), network(), vlan("office", 204), EXTERNAL, *custom("Vpc", enableExternal=True)),
+        *custom("Subnet", vpc="big", cidrBlock="10.99.0.0/24"),
+        pod("behind", annotations={LOGICAL_SWITCH: "big", IP_ADDRESS: address(2)}),
+        service(ns, type="LoadBalancer", loadBalancerClass=LOAD_BALANCER_CLASS),
+        endpoints([2], targetRef={"kind": "Pod", "name": "behind"}) | {"ports": ports(ns)},
+    ],
     "Service spec.loadBalancerSourceRanges blocks": lambda ns: [
         *(gateway(1), network(), vlan("office", 204), EXTERNAL, *custom("Vpc", enableExternal=True)),
         *custom("Subnet", vpc="big", cidrBlock="10.66.0.0/24"),
@@ -270,7 +281,7 @@ OTHERS: dict[str, Maker] = {
     ],
 }
 OBJECTS = {**LIMITED, **OTHERS}
-SLOW = ("RouterLBRule ", "Service spec.loadBalancerSourceRanges ")  # each of these needs a network outside
+SLOW = ("RouterLBRule ", "Service spec.loadBalancerSourceRanges ", "Service endpoints of ")  # each of these needs a network outside
 NAMES = [pytest.param(name, marks=on_demand) if name.startswith(SLOW) else name for name in OBJECTS]
 
 
