@@ -130,7 +130,9 @@ def read(text: str) -> TraceResult:
                 result.backends = tuple(backend.strip() for backend in backends[1].split(","))
             if _answered(result, action, stage, rule if stage.endswith("_action") else last, place):
                 return result
-    if stage:
+    if stage.endswith("_lb_aff_learn"):
+        result.verdict, result.note = Verdict.UNKNOWN, "it ends at session affinity, which flows of the node's agent pass"
+    elif stage:
         drop(result, stage, rule, last)
     else:  # it also exits with 0 if it does not understand the question
         result.note = text.strip().rpartition("\n")[2] or "no answer"

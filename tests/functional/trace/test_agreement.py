@@ -252,3 +252,12 @@ async def test_from_an_external_subnet(ovn: Ovn) -> None:
         await agreed(bridge, "203.0.113.7", f"{CHOSEN}:80", D)
     finally:
         await session.stop()
+
+
+async def test_session_affinity_is_no_drop(bridge: Bridge) -> None:
+    await bridge.apply(pod("a"), pod("b"))
+    await bridge.apply(service(sessionAffinity="ClientIP"), piece(endpoint(bridge.address("b"), "b")))
+    comparison = await trace(bridge, "default/a", "10.96.0.10:80")
+    assert comparison.desired.verdict is A
+    [result] = comparison.results
+    assert result.agrees is None and "session affinity" in result.note
