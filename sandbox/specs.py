@@ -32,10 +32,10 @@ IMPOSSIBLE = {
 }
 AFFINITY_TIMEOUT = "should have session affinity timeout work for service with type clusterIP"
 # They run, and have to fail with this message. Each has a row in docs/limitations.md.
-KNOWN_FAILURES = {AFFINITY_TIMEOUT: "Session is sticky after reaching the timeout"}
+KNOWN_FAILURES: dict[str, str] = {}
 NETWORK = Choice(r"\[sig-network\]", "|".join(IMPOSSIBLE))
 POLICIES = NETWORK._replace(focus=r"\[sig-network\] Netpol")
-# The first two fail when other specs keep the machine busy. The third waits for 22 minutes.
+# The first two fail when other specs keep the machine busy. The third waits for timeouts.
 SERIAL = Choice(f"should run iperf2|invalid conntrack state bug|{AFFINITY_TIMEOUT}")
 THE_REST = NETWORK._replace(skip=f"{NETWORK.skip}|{POLICIES.focus}|{SERIAL.focus}")
 # One representative test per area.

@@ -53,9 +53,10 @@ def test_every_kind_of_failure_is_bad(state: str) -> None:
 
 @pytest.mark.parametrize(
     ("state", "message", "expected"),
-    [("failed", KNOWN_FAILURES[AFFINITY_TIMEOUT], True), ("failed", "no answer", False), ("passed", "", False)],
+    [("failed", "still sticky", True), ("failed", "no answer", False), ("passed", "", False)],
 )
-def test_a_known_failure_has_to_fail_as_stated(state: str, message: str, expected: bool) -> None:
+def test_a_known_failure_has_to_fail_as_stated(state: str, message: str, expected: bool, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setitem(KNOWN_FAILURES, AFFINITY_TIMEOUT, "still sticky")
     known, other = parsed(report(state, text=AFFINITY_TIMEOUT, message=message), report(state, message=message))
     assert known.as_expected == expected
     assert other.as_expected == (state == "passed")
