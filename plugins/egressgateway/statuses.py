@@ -70,7 +70,7 @@ def waiting_for(setup: Setup, replicas: Sequence[Replica], image: str, view: Vie
 
 
 def broken_connections(setup: Setup, replicas: Sequence[Replica]) -> Iterator[str]:
-    """Yield what it costs that the replicas are changing."""
+    """Yields what it costs that the replicas are changing."""
     translates = bool(setup.translated or setup.spec.selectors)
     if translates and len(replicas) > 1 and active_replicas(replicas):
         yield "connections with SNAT that move to another replica have to be opened again"

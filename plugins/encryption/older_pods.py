@@ -15,7 +15,7 @@ from ovnloom.sdk.programs import delay
 
 
 async def warn_older_pods(context: NodeContext, folder: Path) -> None:
-    """Look at the Pods of the node once, and again when its MTU changes. *folder* has the switch's sockets."""
+    """Looks at the Pods of the node once, and again when its MTU changes. *folder* has the switch's sockets."""
     checked, failures = 0, 0
 
     def new_mtu(view: View) -> tuple[int, list[Pod]] | None:
@@ -46,7 +46,7 @@ def _with_usual_mtu(node: str, view: View) -> Iterator[Pod]:
 
 
 async def _mtus_by_port(folder: Path) -> Mapping[str, int]:
-    """Return the MTUs of the node's ends of the Pods' links, by their ports of OVN. Raises ``OSError``."""
+    """Returns the MTUs of the node's ends of the Pods' links, by their ports of OVN. Raises ``OSError``."""
     question = {"op": "select", "table": "Interface", "where": [], "columns": ["external_ids", "mtu"]}
     answers: list[Any] = list(await transact(f"unix:{folder}/db.sock", DATABASE, [question], None))
     rows = (row for row in answers[0]["rows"] if isinstance(row["mtu"], int))

@@ -43,7 +43,7 @@ def ensure_devices() -> None:
 
 
 def is_in_userspace() -> bool:
-    """Say whether wireguard-go has made the devices. Raises ``OSError``."""
+    """Says whether wireguard-go has made the devices. Raises ``OSError``."""
     with kernel.of_node() as node:
         return any(node.devices[device.name].kind == "tun" for device in DEVICES if device.name in node.devices)
 

@@ -225,14 +225,14 @@ class GatewayPlugin(Plugin):
 
 
 def _note_failed_gateways(gateways: Iterable[Gateway], view: View) -> None:
-    """Say it in the Subnet's condition. Kubernetes has an Event for the Node."""
+    """Says it in the Subnet's condition. Kubernetes has an Event for the Node."""
     if failed := [gateway.node for gateway in gateways if not gateway.ready]:
         names = ", ".join(failed[:MAX_NAMED]) + (" and others" if len(failed) > MAX_NAMED else "")
         view.warn(Problem(f"gateway node {names} is not ready; connections that left through it have to be opened again", Level.WAITING))
 
 
 def _note_submariner(subnet: Subnet, view: View) -> None:
-    """Say in the Subnet's condition if its Pods do not see who asks their Services from other clusters."""
+    """Says in the Subnet's condition if its Pods do not see who asks their Services from other clusters."""
     submariners = {node.metadata.name for node in view.select(CONDITIONED_NODES, "submariner", "true")}
     own = {entry.name for entry in model.listed(subnet)}
     if submariners and not (len(own) == 1 and own <= submariners):

@@ -44,7 +44,7 @@ class Detour(NamedTuple):
 
 
 def pod_at(address: str, translation: Translation, view: View) -> AddressLease | None:
-    """Return the lease of the Pod that has the target *address*, if it is in the overlay. Other targets can have no detour."""
+    """Returns the lease of the Pod that has the target *address*, if it is in the overlay. Other targets can have no detour."""
     subnet = translation.target.subnet
     if subnet is None or subnet.spec.vlan or not subnet.routed_by_vpc:
         return None
@@ -53,7 +53,7 @@ def pod_at(address: str, translation: Translation, view: View) -> AddressLease |
 
 
 def contributions(detour: Detour, address: str, translation: Translation, view: View) -> Iterator[Contribution]:
-    """Yield the rows for the target *address*. All but those for its requests are shared by the OvnFips between the same two Subnets."""
+    """Yields the rows for the target *address*. All but those for its requests are shared by the OvnFips between the same two Subnets."""
     subnet, pod = translation.target.subnet, pod_at(address, translation, view)
     if subnet is None or pod is None:
         return
@@ -90,7 +90,7 @@ class _Rows(NamedTuple):
         yield from marked_replies(self.subnet, f'inport == "{_peer(self.name)}" && ip', self.mark, view)
 
     def requests(self, detour: Detour, address: str, mac: str) -> Iterator[Contribution]:
-        """Yield the policies that send requests to the side port. There a next hop with the Pod's *mac* stands for the Pod."""
+        """Yields the policies that send requests to the side port. There a next hop with the Pod's *mac* stands for the Pod."""
         link, ip = unused_link(f"{self.name} {address}", self.family), f"ip{self.family}"
         yield SetElement(RowKey("Logical_Router_Port", self.name), "networks", link.network)
         yield _binding(self.name, link.next_hop, mac)
@@ -118,7 +118,7 @@ class _Rows(NamedTuple):
         yield self._policy(TO_GATEWAY, from_loop, "reroute", detour.gateway, chain=CHAIN)
 
     def _ports(self, name: str, switch: str) -> Iterator[Row]:
-        """Yield the router's port *name*, and its peer in *switch*."""
+        """Yields the router's port *name*, and its peer in *switch*."""
         networks = frozenset(unused_link(name, block.version).network for block in self.subnet.blocks)
         columns: dict[str, Value] = {"name": name, "mac": derived_mac(name), "networks": networks, "external_ids": {"lr": self.router}}
         if table := self.subnet.spec.route_table:

@@ -99,7 +99,7 @@ def _limits_of_snat(snat: Translation, view: View, cluster: ClusterConfig) -> It
 
 
 def _hidden_address(fip: Translation, view: View, cluster: ClusterConfig) -> Iterator[str]:
-    """Yield a message if objects say that hosts are routed to the target's own address."""
+    """Yields a message if objects say that hosts are routed to the target's own address."""
     subnet, pod = fip.target.subnet, _pod_of(fip, view)
     if subnet is None:
         return
@@ -124,7 +124,7 @@ def _clients_without_snat(fip: Translation, view: View, cluster: ClusterConfig) 
 
 
 def _has_snat(subnet: Subnet, external: str, view: View, cluster: ClusterConfig) -> bool:
-    """Say whether an OvnSnatRule translates a whole block of *subnet* in the Subnet *external*."""
+    """Says whether an OvnSnatRule translates a whole block of *subnet* in the Subnet *external*."""
     by_name = view.scan(OVN_SNAT_RULES, "claim", f"subnet {subnet.metadata.name}")
     for rule in chain(by_name, view.scan(OVN_SNAT_RULES, "block in", subnet.spec.vpc)):
         snat = decide(rule, view, cluster).translation

@@ -191,12 +191,12 @@ def _in_custom_vpc(traffic: Traffic, translation: Translation, routing: Routing,
 
 
 def _is_diverted(family: int, translation: Translation, routing: Routing, view: View) -> bool:
-    """Return whether policies take the traffic of Pods, whatever the routes say."""
+    """Returns whether policies take the traffic of Pods, whatever the routes say."""
     return bool(routing.rerouted_to(family, here=False)) or has_gateways(translation.vpc, view)
 
 
 def _with_detour(way: Way, translation: Translation, routing: Routing, view: View, cluster: ClusterConfig, *, loses: bool) -> Way:
-    """Replace the limit of an OvnFip's *way* by a detour, if it can have one. *loses*: another OvnFip is the Pod's egress path."""
+    """Replaces the limit of an OvnFip's *way* by a detour, if it can have one. *loses*: another OvnFip is the Pod's egress path."""
     family, source = way.traffic.family, way.traffic.source
     if not way.limit or not source or translation.vpc == cluster.router:
         return way

@@ -65,11 +65,11 @@ class Routing(NamedTuple):
         return [] if any(route.is_egress for route in self.here) else destinations(self.here)
 
     def behind_other_subnets(self, family: int) -> list[net.Network]:
-        """Return the networks that a Pod with an OvnFip reaches through other external Subnets, if it leaves by the rule's otherwise."""
+        """Returns the networks that a Pod with an OvnFip reaches through other external Subnets, if it leaves by the rule's otherwise."""
         return [*destinations(self.outward), *(self.neighbours if self.has_default_route(family) else ())]
 
     def only_here(self) -> list[net.Network]:
-        """Return the rule's external Subnet and the networks behind it, without those of which a part is routed elsewhere."""
+        """Returns the rule's external Subnet and the networks behind it, without those of which a part is routed elsewhere."""
         elsewhere = [*destinations(self.outward), *destinations(self.inward), *self.neighbours]
         return [block for block in (*self.blocks, *destinations(self.here)) if not any(map(block.covers, elsewhere))]
 
@@ -101,7 +101,7 @@ def has_gateways(vpc: str, view: View) -> bool:
 
 
 def routes_without_snat(vpc: str, subnet: Subnet, view: View, cluster: ClusterConfig) -> bool:
-    """Say whether an egress gateway carries traffic of *subnet* with the Pods' own addresses."""
+    """Says whether an egress gateway carries traffic of *subnet* with the Pods' own addresses."""
     policies = []
     for name in (vpc, "") if vpc == cluster.router else (vpc,):
         for gateway in view.scan(EGRESS_GATEWAYS, "egress path of", name):

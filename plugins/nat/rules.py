@@ -259,7 +259,7 @@ def _versions(rule: R) -> list[R]:
 
 
 def _vpcs_of_blocks(rule: Rule) -> set[str]:
-    """Return the Vpcs in which *rule* translates a block of more than one address."""
+    """Returns the Vpcs in which *rule* translates a block of more than one address."""
     snats = (version for version in _versions(rule) if isinstance(version, OvnSnatRule))
     return {snat.spec.vpc for snat in snats if any("/" in block for block in snat.blocks)}
 

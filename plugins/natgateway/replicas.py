@@ -75,7 +75,7 @@ def replicas_of(gateway: Gateway, view: View) -> Sequence[Replica]:
 
 
 def warn_of_failover(gateway: VpcNatGateway, replicas: Sequence[Replica], view: View) -> None:
-    """Emit an Event when another Pod takes over from one that has served."""
+    """Emits an Event when another Pod takes over from one that has served."""
     former = gateway.status.active_pod
     if replicas and former and former == gateway.metadata.annotations.get(ACTIVE_POD) and former != replicas[0].name:
         view.warn(f"Pod {replicas[0].name} takes over from Pod {former}; only the connections of IptablesFIPRules go on", "Failover")

@@ -8,7 +8,7 @@ from ovnloom.sdk.names import ALLOCATED, machine_of
 
 
 def warn_of_broken_connections(pod: Pod, subnet: Subnet, router: str, view: View) -> None:
-    """Warn the new *pod* that a machine migrates to. Its ``eth0`` is in *subnet*; *router* is the default Vpc's."""
+    """Warns the new *pod* that a machine migrates to. Its ``eth0`` is in *subnet*; *router* is the default Vpc's."""
     meta = pod.metadata
     if MIGRATION_UID not in meta.labels or meta.annotations.get(ALLOCATED) == "true" or (machine := machine_of(meta)) is None:
         return

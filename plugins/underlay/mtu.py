@@ -8,7 +8,7 @@ from ovnloom.sdk.names import ALLOCATED, POD_MTU, machine_of
 
 
 def note_smaller_mtu(subnet: Subnet, network: str, view: View) -> None:
-    """Say it in the condition of *subnet*, without an Event: the hosts may have that MTU too. *network* is its ProviderNetwork."""
+    """Says it in the condition of *subnet*, without an Event: the hosts may have that MTU too. *network* is its ProviderNetwork."""
     own = subnet.spec.mtu
     largest = max((report_of(node, network).mtu for node in view.list(NODES)), default=0) if own else 0
     if own < largest:
@@ -17,7 +17,7 @@ def note_smaller_mtu(subnet: Subnet, network: str, view: View) -> None:
 
 
 def warn_machine(pod: Pod, subnet: Subnet, network: str, view: View) -> None:
-    """Warn the new *pod* of a virtual machine. Where the router has a port on the VLAN, its device has the MTU of the overlay."""
+    """Warns the new *pod* of a virtual machine. Where the router has a port on the VLAN, its device has the MTU of the overlay."""
     meta = pod.metadata
     if subnet.spec.mtu or not subnet.on_router or meta.annotations.get(ALLOCATED) == "true" or machine_of(meta) is None:
         return

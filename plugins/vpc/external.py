@@ -197,7 +197,7 @@ def contributions(external_port: ExternalPort, vpc: Vpc, view: View) -> Iterator
 
 
 def _warn_of_second_gateway(external_port: ExternalPort, gateway_nodes: Sequence[Gateway], view: View) -> None:
-    """Emit an Event when the only gateway of a port in use is joined by another. OVN uses neither until their BFD session is up."""
+    """Emits an Event when the only gateway of a port in use is joined by another. OVN uses neither until their BFD session is up."""
     name = external_port.name
     former = [gateway for gateway in gateway_nodes if view.row_uuid(RowKey("Gateway_Chassis", f"{name}-{gateway.chassis}"))]
     if len(former) == 1 < len(gateway_nodes) and view.hosting_chassis(name):

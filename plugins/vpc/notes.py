@@ -13,13 +13,13 @@ MAX_NOTES = 3  # of each kind
 
 
 def notes_of(vpc: Vpc, cluster: ClusterConfig, view: View) -> Iterator[Warn]:
-    """Yield the notes about *vpc*, which must have passed validation."""
+    """Yields the notes about *vpc*, which must have passed validation."""
     for messages in (overruled_routes(vpc, cluster, view), _absent_next_hops(vpc, view)):
         yield from map(Warn, islice(messages, MAX_NOTES))
 
 
 def overruled_routes(vpc: Vpc, cluster: ClusterConfig, view: View) -> Iterator[str]:
-    """Yield a message for each static route of the default Vpc that loses against the policies by which its Pods leave the cluster."""
+    """Yields a message for each static route of the default Vpc that loses against the policies by which its Pods leave the cluster."""
     if vpc.metadata.name != cluster.router:
         return
     for index, route in enumerate(vpc.spec.static_routes):
@@ -57,5 +57,5 @@ def _subnet_with(address: str, vpc: Vpc, view: View) -> Subnet | None:
 
 
 def _is_gateway(address: str, subnet: Subnet) -> bool:
-    """Say whether *address* is the router's own in *subnet*."""
+    """Says whether *address* is the router's own in *subnet*."""
     return subnet.routed_by_vpc and net.address(address) in map(net.literal, subnet.spec.gateway.split(","))

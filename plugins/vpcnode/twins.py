@@ -18,7 +18,7 @@ class Twin(NamedTuple):
 
 
 async def warn_of_twins(context: NodeContext) -> None:
-    """Tell each such Pod once. The message does not name the other one, which may be another team's."""
+    """Tells each such Pod once. The message does not name the other one, which may be another team's."""
     told: set[str] = set()
 
     def changed_twins(view: View) -> dict[str, Twin] | None:
