@@ -277,7 +277,8 @@ def _bfd_sessions_of_routes(vpc: Vpc, external_ports: Sequence[ExternalPort]) ->
 
 def _applied_on_router(subnets: Iterable[Subnet], view: View) -> Iterator[Subnet]:
     for subnet in subnets:
-        applied = view.applied_subnet(subnet.metadata.name) if subnet.on_router else None
+        has_port = subnet.on_router and in_ovn(subnet.spec.provider)
+        applied = view.applied_subnet(subnet.metadata.name) if has_port else None
         if applied:
             yield applied
 

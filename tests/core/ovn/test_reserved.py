@@ -6,8 +6,8 @@ from ovnloom.sdk.internal.ovn.reserved import PriorityTaken, reserve_priority, r
 
 
 def test_a_priority_is_reserved_for_one_purpose() -> None:
-    assert reserve_priority("QoS", 31001, "this test") == reserve_priority("QoS", 31001, "this test") == 31001
-    with pytest.raises(PriorityTaken, match="priority 31001 of QoS is reserved for this test; choose another for another"):
-        reserve_priority("QoS", 31001, "another")
-    assert reserve_priority("ACL", 31001, "another table") == 31001
-    assert [one.purpose for one in reserved_priorities() if one.number == 31001] == ["another table", "this test"]
+    assert reserve_priority("QoS", 31077, "this test") == reserve_priority("QoS", 31077, "this test") == 31077
+    with pytest.raises(PriorityTaken, match="priority 31077 of QoS is reserved for this test; choose another for another"):
+        reserve_priority("QoS", 31077, "another")
+    assert reserve_priority("ACL", 31077, "another table") == 31077
+    assert [one.purpose for one in reserved_priorities() if one.number == 31077] == ["another table", "this test"]
