@@ -138,6 +138,7 @@ def test_rights_of_the_controller(manifests: list[Manifest]) -> None:
             "virtualmachineinstances",
             "virtualmachineinstancemigrations",
             "network-attachment-definitions",
+            "servicecidrs",
             "subnets",
             "vpcs",
             "ips",
@@ -158,7 +159,7 @@ def test_rights_of_the_controller(manifests: list[Manifest]) -> None:
 
 
 def test_rights_of_the_agent(manifests: list[Manifest]) -> None:
-    expected = {(v, r, "") for r in ("pods", "nodes", "subnets") for v in ("list", "watch")}
+    expected = {(v, r, "") for r in ("pods", "nodes", "servicecidrs", "subnets") for v in ("list", "watch")}
     expected |= {("get", "pods", ""), ("get", "ips", ""), ("watch", "ips", "")}
     expected |= {("create", "events", ""), ("patch", "events", "")}  # authors of Pods hear what their node cannot do
     expected |= {("list", "pod-configs", ""), ("watch", "pod-configs", ""), ("patch", "pod-configs/status", "")}
