@@ -43,27 +43,29 @@ def test_a_dear_policy_is_a_warning_and_explain_says_what_it_costs(cluster: Clus
 
 
 def test_a_pod_that_pretends_to_have_an_address(cluster: Cluster, namespace: str) -> None:
-    """It says that it was served, with the address of another: that is a wish, which is refused; the other is heard all the time."""
+    """A wish for another's address is refused. A Pod that says it was served with it counts as restored, and gets its own."""
     nodes = cluster.plan.nodes
     honest, asker = cluster.run_pods(
         namespace, pod_spec(namespace, "honest", node=nodes[0], image=AGNHOST), pod_spec(namespace, "asker", node=nodes[0], image=AGNHOST)
     )
     notes = cluster.get("pod", "honest", namespace)["metadata"]["annotations"]
     pretended = {name: value for name, value in notes.items() if name.startswith(NOTE)}
-    cluster.create(pod_spec(namespace, "thief", node=nodes[-1], image=AGNHOST, notes=pretended))
+    wish = {f"{NOTE}ip_address": notes[f"{NOTE}ip_address"]}
+    cluster.create(pod_spec(namespace, "thief", node=nodes[-1], image=AGNHOST, notes=wish))
     held = f"is held by pods/{namespace}/honest; choose another address"
     assert f"{held} (AddressConflict)" in cluster.warning(namespace, "thief", "AcquireAddressFailed")
     explained = _ko(cluster, "explain", f"pod/{namespace}/thief")
     assert "blocked at address" in explained and held in explained, explained
-    cluster.settle()
-    for address in honest.addresses.values():
-        assert cluster.hostname(asker, address) == "honest"
     free = {name: value for name, value in pretended.items() if "address" not in name}
-    # no wish: it gets its own
-    thief = cluster.run_pods(namespace, pod_spec(namespace, "liar", node=nodes[-1], image=AGNHOST, notes=free))[0]
+    copy, liar = cluster.run_pods(
+        namespace,
+        pod_spec(namespace, "copy", node=nodes[-1], image=AGNHOST, notes=pretended),
+        pod_spec(namespace, "liar", node=nodes[-1], image=AGNHOST, notes=free),
+    )
     cluster.settle()
-    for address in thief.addresses.values():
-        assert cluster.hostname(asker, address) == "liar"
+    for pod in (honest, copy, liar):
+        for address in pod.addresses.values():
+            assert cluster.hostname(asker, address) == pod.name
 
 
 def _ko(cluster: Cluster, *words: str) -> str:
