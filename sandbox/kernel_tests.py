@@ -34,6 +34,7 @@ MORE_TESTS = (
     "tests/functional/nat/test_echo_identifiers.py",
     "tests/functional/gateway/test_routed_in.py",
     "tests/functional/flows/test_sampling.py",
+    "tests/functional/service/test_remembered.py",
 )
 LOCKS = (CHECKOUT / "deploy/image/python.txt", HERE / "locks/guest.txt")
 INSTALL = """
