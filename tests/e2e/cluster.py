@@ -51,6 +51,7 @@ class Pod:
     uid: str
 
 
+RENAMED = "-renamed"  # ends the name of a Node whose machine the plan knows without it
 Client = Pod | str  # or the name of a node, of a host in the data centre, or "out"
 
 
@@ -208,7 +209,7 @@ class Cluster:
         """In the first container of *pod*, by the runtime that ``kubectl exec`` would reach after three other programs."""
         name = pod["spec"]["containers"][0]["name"]
         ids = [status.get("containerID", "") for status in pod["status"].get("containerStatuses", ()) if status["name"] == name]
-        node = pod["spec"]["nodeName"]
+        node = pod["spec"]["nodeName"].removesuffix(RENAMED)
         program = "runc" if node in self.plan.machines else RUNTIME
         runtime = (program, "--root=/run/containerd/runc/k8s.io", "exec", "".join(ids).removeprefix("containerd://") or "not-started")
         return self.on_argv(node, *runtime, *argv)

@@ -41,6 +41,12 @@ def power_on(plan: Plan, node: str) -> None:
     if node in plan.machines:
         machines.power_on(plan, node)
         return
+    start_runtime(plan, node)
+    sandbox.start_kubernetes(plan, node)
+
+
+def start_runtime(plan: Plan, node: str) -> None:
+    """Boots a node that is a container, up to containerd."""
     machine = Machine(plan, node)
     for point in our_mounts(plan):  # what the kubelet had mounted for pods
         if point.startswith(f"{machine.folder}/") and point != str(machine.root):
@@ -50,4 +56,3 @@ def power_on(plan: Plan, node: str) -> None:
     network.make_nics(plan, node)
     container.boot(machine, machine.folder / "containerd", store.of_bed(plan))
     sandbox.start_containerd(machine)
-    sandbox.start_kubernetes(plan, node)

@@ -74,9 +74,11 @@ class Sent(NamedTuple):
 
 
 class Probes:
-    def __init__(self, cluster: Cluster) -> None:
+    def __init__(self, cluster: Cluster, nodes: Sequence[str] = ()) -> None:
+        """Starts them on *nodes*, or on all."""
         program = ("-c", Path(__file__).with_name("probe.py").read_text())
         agents = cluster.all("pod", SYSTEM, "--selector=app=kube-ovn-cni")  # they have Python, and see the namespaces of Pods
+        agents = [agent for agent in agents if not nodes or agent["spec"]["nodeName"] in nodes]
         commands = {agent["spec"]["nodeName"]: cluster.exec_argv(agent, ("python3", *program)) for agent in agents}
         commands[DATA_CENTRE] = [sys.executable, *program]
         self._processes = {
