@@ -37,6 +37,7 @@ def asking(namespace: str, name: str, node: str, millicores: int) -> Json:
 
 @on_demand
 def test_a_rollout_evicts_nobody_from_a_full_node(cluster: Cluster, namespace: str) -> None:
+    cluster.alone()  # Pods of other tests would free room
     node = cluster.all("node")[-1]
     name = node["metadata"]["name"]
     [old] = switches(cluster, name)
