@@ -2,7 +2,8 @@
 
 Scheduler and kubelet make room for a critical Pod by evicting others, also when it is resized. So the chart starts a Pod without
 requests if its predecessor still counts, and writes them into the annotation ``ovnloom.io/requests``. Here they are set in place as soon
-as they fit the node. On a full node a DaemonSet's new Pod gets those of the old one, so the room is never free for others.
+as they fit the node. On a full node that is when the old Pod has gone. To shrink that one first would not do: the kubelet counts its
+requests until the container has followed, and by then the scheduler may have given the room away.
 
 Each member of ovn-central does this. They come to the same result.
 """
@@ -64,7 +65,7 @@ def lacking_requests(pod: Pod) -> Quantities:
 
 
 def next_resizes(namespace: str, pods: Sequence[Pod], allocatable: Amount) -> list[Resize]:
-    """Returns the steps that give one more of our Pods its requests, in their order. *pods* are all those of a node."""
+    """Returns the resize that gives one more of our Pods its requests, if one fits. *pods* are all those of a node."""
     ours = [pod for pod in pods if pod.metadata.namespace == namespace]
     for pod in sorted(ours, key=_order_of_need):
         wanted = lacking_requests(pod)
@@ -75,9 +76,6 @@ def next_resizes(namespace: str, pods: Sequence[Pod], allocatable: Amount) -> li
         others = [other for other in pods if other is not pod]
         if fit(needed, others, allocatable):
             return [Resize(pod, wanted)]
-        if fit(needed, (other for other in others if other not in siblings), allocatable):
-            releases = [Resize(predecessor, {"cpu": "0", "memory": "0"}) for predecessor in siblings]
-            return [*releases, Resize(pod, wanted)]
     return []
 
 
@@ -138,9 +136,8 @@ async def _follow(client: Client, namespace: str, node: str) -> None:
         await caches.watch(client, tasks)
         failures = 0
         while True:
-            if not due():
-                await caches.changes.wait_for(due)
-                await asyncio.sleep(SCHEDULER_FIRST)
+            await caches.changes.wait_for(due)
+            await asyncio.sleep(SCHEDULER_FIRST)
             failures = 0 if await _apply(client, due() or ()) else failures + 1
             await asyncio.sleep(delay(failures + 1, first=1.0, most=60.0))  # the watch has to show the result first
 

@@ -1,4 +1,4 @@
-"""A rollout of ovs-ovn on a node whose requests are full, with a further Pod that waits for room there."""
+"""A rollout of ovs-ovn on a node whose requests are full."""
 
 from __future__ import annotations
 
@@ -46,7 +46,6 @@ def test_a_rollout_evicts_nobody_from_a_full_node(cluster: Cluster, namespace: s
     cluster.eventually(lambda: has_its_requests(cluster, name), "the requests of ovs-ovn")
     taken = sum(requested_by(msgspec.convert(pod, Pod)).cpu for pod in pods_on(cluster, name))
     cluster.run_pods(namespace, asking(namespace, "large", name, Amount.of(node["status"]["allocatable"]).cpu - taken))
-    cluster.create(asking(namespace, "waiting", name, 1))
     others = {pod["metadata"]["uid"] for pod in pods_on(cluster, name)} - {old["metadata"]["uid"]}
 
     cluster.kubectl("-n", SYSTEM, "rollout", "restart", "daemonset/ovs-ovn")
@@ -55,5 +54,5 @@ def test_a_rollout_evicts_nobody_from_a_full_node(cluster: Cluster, namespace: s
     [new] = switches(cluster, name)
     assert new["metadata"]["uid"] != old["metadata"]["uid"]
     staying = {pod["metadata"]["uid"] for pod in pods_on(cluster, name) if "deletionTimestamp" not in pod["metadata"]}
-    assert staying == others | {new["metadata"]["uid"]}, "somebody was evicted, or the waiting Pod took the switch's room"
+    assert staying == others | {new["metadata"]["uid"]}, "somebody was evicted"
     cluster.steady()

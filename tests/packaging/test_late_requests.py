@@ -52,8 +52,9 @@ def test_where_there_is_room_the_old_pod_keeps_its_requests() -> None:
     assert steps(tenants("600m"), switch("old", 1, WANTED), switch("new", 2, NONE)) == [("new", WANTED)]
 
 
-def test_on_a_full_node_the_requests_pass_to_the_new_pod_and_not_back() -> None:
-    assert steps(tenants("800m"), switch("old", 1, WANTED), switch("new", 2, NONE)) == [("old", NONE), ("new", WANTED)]
+def test_on_a_full_node_the_new_pod_gets_its_requests_when_the_old_one_has_gone() -> None:
+    assert steps(tenants("800m"), switch("old", 1, WANTED), switch("new", 2, NONE)) == []
+    assert steps(tenants("800m"), switch("new", 2, NONE)) == [("new", WANTED)]
     assert steps(tenants("100m"), switch("old", 1, NONE), switch("new", 2, WANTED)) == []
     assert steps(tenants("800m"), switch("old", 1, NONE)) == [("old", WANTED)], "the new one has failed, and is gone"
 
@@ -160,8 +161,9 @@ async def test_an_upgrade_from_a_pod_with_requests_evicts_nobody(api: ApiServer)
         async with Client.load(str(kubeconfig_of(api, "ovn-central"))) as client:
             central = asyncio.create_task(late_requests.keep(client, "kube-system"))
             run(api, new, ready=False)
+            api.request("DELETE", f"{SYSTEM}/pods/{old['metadata']['name']}", {"gracePeriodSeconds": 0})  # no kubelet ends it
             await asyncio.to_thread(wait_for, lambda: central.done() or requests_of(api, new) == WANTED)
             assert central.cancel()
             await asyncio.gather(central, return_exceptions=True)
-        assert requests_of(api, old) == NONE and len(scheduled()) == 2
+        assert len(scheduled()) == 1
     assert "may resize only Pods of ovnloom" in api.attempt(token_of(api, "ovn-central"), "PATCH", f"{SYSTEM}/pods/dns/resize", {})

@@ -126,7 +126,7 @@ spec:
       expression: request.userInfo.username == "system:serviceaccount:{{ .Values.namespace }}:ovn-central"
   validations:
     - expression: >-
-        "ovnloom.io/requests" in oldObject.metadata.?annotations.orValue({}) || oldObject.metadata.?labels.?app.orValue("") == "ovs"
+        "ovnloom.io/requests" in oldObject.metadata.?annotations.orValue({})
       messageExpression: >-
         "ovn-central may resize only Pods of ovnloom, not " + request.name
 ---
