@@ -67,7 +67,7 @@ async def site(bed: Bed) -> AsyncIterator[Site]:
                 sh("ip", *words.split())
             sh("ip", "netns", "exec", near, "sysctl", "-qw", "net.ipv4.ip_forward=1", "net.ipv6.conf.all.forwarding=1")
             sh("ip", "netns", "exec", near, "ethtool", "-K", "eth0", "tx", "off")  # the userspace datapath wants whole checksums
-            bridge = ("add-br", "br-net1", "--", "set", "Bridge", "br-net1", "datapath_type=netdev", "--", "add-port", "br-net1", "up0")
+            bridge = f"add-br br-net1 -- set Bridge br-net1 datapath_type={bed.node.datapath} -- add-port br-net1 up0".split()
             bed.node.vsctl(*bridge, "--", "set", "Open_vSwitch", ".", "external_ids:ovn-bridge-mappings=net1:br-net1")
             labels = {"ovn.kubernetes.io/external-gw": "true", "net1.provider-network.kubernetes.io/ready": "true"}
             await live.apply({"apiVersion": "v1", "kind": "Node", "metadata": {"name": "node1", "labels": labels}}, *NETWORK)
