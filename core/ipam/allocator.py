@@ -189,7 +189,10 @@ class Ipam:
     def _overlapping(self, wanted: SubnetAddresses, layout: Layout) -> list[SubnetLeases]:
         """Those of another Vpc do not count, if both name one."""
         vpcs = [wanted.vpc, ""] if wanted.vpc else [*self._blocks]
-        names = [name for vpc in vpcs if vpc in self._blocks for name in self._blocks[vpc].overlapping(layout.all_networks)]
+        names: list[str] = []
+        for vpc in vpcs:
+            if vpc in self._blocks:
+                names += self._blocks[vpc].overlapping(layout.all_networks)
         return [self._subnets[name] for name in names if name != wanted.name]
 
     def _detach(self, subnet: SubnetLeases, layout: Layout) -> None:

@@ -191,7 +191,12 @@ def common(ours: Sequence[net.Range], theirs: Sequence[net.Range]) -> Iterator[n
 def _spans_of(subnet: Subnet) -> list[net.Range]:
     """Returns the addresses of *subnet* in order. While it shrinks, one of its blocks is inside another."""
     blocks = subnet.blocks
-    return sorted(net.Range(*block[:3]) for block in blocks if not any(other != block and other.covers(block) for other in blocks))
+    spans = []
+    for block in blocks:
+        is_inside_another = any(other != block and other.covers(block) for other in blocks)
+        if not is_inside_another:
+            spans.append(net.Range(*block[:3]))
+    return sorted(spans)
 
 
 def inside(entries: Iterable[str], subnet: Subnet | None) -> tuple[list[str], list[str]]:

@@ -256,7 +256,8 @@ class IpPoolPlugin(Plugin):
         namespace = pod.metadata.namespace
         known = [subnet for name in subnets if (subnet := view.get(SUBNETS, name))]
         for key, address in asked:
-            if any(pool.has(address) for pool in own) or (known and not any(subnet.has_address(address) for subnet in known)):
+            is_outside = known and not any(subnet.has_address(address) for subnet in known)
+            if is_outside or any(pool.has(address) for pool in own):
                 continue
             if own:
                 names = ", ".join(pool.metadata.name for pool in own[:MAX_NAMED])

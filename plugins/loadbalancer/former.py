@@ -94,7 +94,8 @@ def current_and_former(service: Service, frontend: Frontend, view: View, cluster
 
 def _held(backends: Collection[Backend], vpc: str, view: View) -> Iterator[tuple[Backend, Holder]]:
     with_connections = [backend for backend in backends if backend.protocol in _WITH_CONNECTIONS]
-    holders = {address: _holder(address, vpc, view) for address in {backend.address for backend in with_connections}}
+    addresses = {backend.address for backend in with_connections}
+    holders = {address: _holder(address, vpc, view) for address in addresses}
     for backend in with_connections:
         if holder := holders[backend.address]:
             yield backend, holder
