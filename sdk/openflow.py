@@ -42,6 +42,7 @@ FIELDS = {
     "ip_proto": (_BASIC, 10, 1),
     "ipv4_src": (_BASIC, 11, 4),
     "ipv4_dst": (_BASIC, 12, 4),
+    "tcp_src": (_BASIC, 13, 2),
     "tcp_dst": (_BASIC, 14, 2),
     "udp_src": (_BASIC, 15, 2),
     "udp_dst": (_BASIC, 16, 2),

@@ -1,4 +1,4 @@
-"""Deletes the tracked connections that keep a flow from following a change of a NAT row or of a load balancer for UDP.
+"""Deletes the tracked connections that keep a flow from following a change of a NAT row or of a load balancer.
 
 The datapath keeps the translation of a connection, or the lack of one, for as long as it is used. So a UDP flow would stay with the former
 target of an address for good, or never reach the first one. OVN deletes connections only for backends that go, and too early: until the
@@ -6,7 +6,8 @@ switch has revalidated its cached flows, the next packet makes the same connecti
 no more: a deletion for a new VIP also hits the valid connections that lead there through a source NAT or a policy on this node.
 
 The flows of the bridge tell of a change, and only on the nodes that can have such connections. Each stateful source NAT has a flow for
-untracked packets, as hardly anything else does, and each backend has one that detects hairpins.
+untracked packets, as hardly anything else does, and each backend has one that detects hairpins. TCP connections to a former backend go
+on, unless a router no longer translates their replies (``router_backends.py``).
 
 ovn-controller also gives the number of a VIP's former OpenFlow group to the next VIP that changes. Until the switch has revalidated, new
 connections to the first VIP then get a backend of the second, even one of the other family.
@@ -23,6 +24,8 @@ from functools import partial
 from itertools import islice
 from typing import NamedTuple
 
+from ovnloom.agent.flows import router_backends
+from ovnloom.agent.flows.router_backends import RouterBackend, RouterBackends
 from ovnloom.core.base.wait import Signal
 from ovnloom.sdk.flow_monitor import ADDED, REMOVED, Pattern, Send, Update
 from ovnloom.sdk.openflow import ECHO_REQUEST, EXPERIMENTER, Bits, tlv
@@ -37,7 +40,7 @@ from ovnloom.sdk.switch.ovs import Switch
 MOST_AT_ONCE = 100
 _LONGEST_REVALIDATION = 4.0  # seconds, on an overloaded switch
 _NICIRA, _CT_FLUSH = 0x2320, 32
-_ORIGINAL, _REPLY, _MARK, _MARK_MASK = 0, 1, 3, 4  # properties of that message
+_ORIGINAL, _REPLY, _ZONE, _MARK, _MARK_MASK = range(5)  # properties of that message
 _SOURCE, _DESTINATION, _SOURCE_PORT, _DESTINATION_PORT = range(4)  # of its tuples
 _NEW, _TRACKED = 0x01, 0x20  # in ct_state
 _REGISTERS = range(16)  # fields of the class 1
@@ -107,17 +110,19 @@ class _Targets:
     """It starts without a memory: a new switch has no flows yet, but its connections are valid."""
 
     def __init__(self, pipeline: Pipeline, send: Send, changed: Callable[[], None]) -> None:
-        self.due: set[Target] = set()  # stale, and waiting for the switch to revalidate
+        self.due: set[Target | RouterBackend] = set()  # stale, and waiting for the switch to revalidate
         self.echoes = 0  # that the switch has answered
         self._send, self._changed = send, changed
         self._by_flow: dict[bytes, Target] = {}
         self._flows: Counter[Target] = Counter()  # of each target
         self._users: dict[Target, set[Target]] = {}  # of each VIP and external address
         self._groups = _Groups(pipeline)
+        self._router_backends = RouterBackends(pipeline)
         self._candidates: set[Target] = set()
 
     def update(self, update: Update) -> None:
         self._groups.update(update)
+        self._router_backends.update(update)
         if before := self._by_flow.pop(update.flow, None):
             self._count(before, -1)
             self._candidates.add(before)
@@ -131,7 +136,9 @@ class _Targets:
         stale, self._candidates = [target for target in self._candidates if self._is_stale(target)], set()
         foreign = ((former, backend) for former, vip in self._groups.reused() for backend in self._users.get(vip, ()))
         strays: list[Target] = [backend.behind(former) for former, backend in islice(foreign, MOST_AT_ONCE) if isinstance(backend, Backend)]
-        for some in (strays, *([target for target in stale if isinstance(target, kind)] for kind in (Translation, Backend))):
+        translations = [target for target in stale if isinstance(target, Translation)]
+        backends = [target for target in stale if isinstance(target, Backend)]
+        for some in (strays, translations, backends, self._router_backends.take_removed()):
             if len(some) <= MOST_AT_ONCE:
                 self.due.update(some)
         self.echoes += 1
@@ -140,11 +147,22 @@ class _Targets:
     def request_echo(self) -> None:
         self._send(ECHO_REQUEST, b"")
 
-    def delete(self, targets: Iterable[Target]) -> None:
+    def delete(self, targets: Iterable[Target | RouterBackend]) -> None:
         """Deletes the connections of those *targets* that are still stale."""
-        for target in filter(self._is_stale, targets):
-            for deletion in _deletions(target):
-                self._send(EXPERIMENTER, deletion)
+        for target in targets:
+            if isinstance(target, RouterBackend):
+                self._delete_in_router(target)
+            elif self._is_stale(target):
+                for deletion in _deletions(target):
+                    self._send(EXPERIMENTER, deletion)
+
+    def _delete_in_router(self, backend: RouterBackend) -> None:
+        zone = self._router_backends.zone_of(backend)
+        if zone is None or backend in self._router_backends:
+            return
+        reply = _address(_SOURCE, backend.address) + tlv(_SOURCE_PORT, backend.port)
+        deletion = _deletion({_REPLY: reply}, socket.IPPROTO_TCP, balanced_too=True)
+        self._send(EXPERIMENTER, deletion + tlv(_ZONE, struct.pack("!H", zone)) + _marked(BALANCED))
 
     def _is_stale(self, target: Target) -> bool:
         """The connections of a block cannot be told from others with the same external address."""
@@ -226,7 +244,7 @@ def _patterns(pipeline: Pipeline) -> list[Pattern]:
     source_nat = Pattern({"ct_state": Bits(0, _TRACKED)})
     backends = Pattern({"ct_mark": Bits(BALANCED, BALANCED)}, instructions=False, table=pipeline.tables.lb_hairpin)
     vips = [Pattern({"eth_type": ethertype, **pipeline.udp_vip_match(), "ct_state": Bits(_NEW, _NEW)}) for ethertype in _ETHERTYPES]
-    return [source_nat, backends, *vips]
+    return [source_nat, backends, *vips, *router_backends.patterns(pipeline)]
 
 
 def _deletions(gone: Target) -> Iterator[bytes]:
@@ -246,8 +264,13 @@ def _deletions(gone: Target) -> Iterator[bytes]:
 def _deletion(tuples: dict[int, bytes], protocol: int = 0, *, balanced_too: bool = False) -> bytes:
     properties = b"".join(tlv(direction, bytes(4) + ends) for direction, ends in tuples.items() if ends)
     if not balanced_too:
-        properties += tlv(_MARK, struct.pack("!I", 0)) + tlv(_MARK_MASK, struct.pack("!I", BALANCED))
+        properties += _marked(0)
     return struct.pack("!IIB7x", _NICIRA, _CT_FLUSH, protocol) + properties
+
+
+def _marked(balanced: int) -> bytes:
+    """Returns the properties that limit a deletion to connections with this value of the bit ``BALANCED``."""
+    return tlv(_MARK, struct.pack("!I", balanced)) + tlv(_MARK_MASK, struct.pack("!I", BALANCED))
 
 
 def _target(flow: Update) -> Target | None:

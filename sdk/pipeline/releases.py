@@ -141,6 +141,7 @@ PHYSICAL_INPUT = 0  # the table that maps ports of the bridge to logical ports. 
 DATAPATH = "metadata"
 STAGE_BITS = "reg0"  # of a switch; see below
 FLAGS = "reg10"
+DNAT_ZONE = "reg11"  # the conntrack zone in which a router balances load
 PORT_ZONE = "reg13"  # in the lower half, the conntrack zone of the port. Ports of and to routers have none
 INPORT = "reg14"
 OUTPORT = "reg15"

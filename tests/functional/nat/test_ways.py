@@ -409,6 +409,60 @@ async def test_a_udp_flow_of_a_pod_ends_with_its_ovnfip(site: Site) -> None:
     assert await are_unanswered(*flows)
 
 
+async def tcp_connection(site: Site, client: str, target: str, port: int, listener: socket.socket) -> tuple[socket.socket, socket.socket]:
+    """Returns both ends of a new connection."""
+    loop = asyncio.get_running_loop()
+    opened = await site.socket(client, socket.AF_INET6 if ":" in target else socket.AF_INET, socket.SOCK_STREAM)
+    await asyncio.wait_for(loop.sock_connect(opened, (target, port)), PATIENCE)
+    accepted, _ = await asyncio.wait_for(loop.sock_accept(listener), PATIENCE)
+    return opened, site.stack.enter_context(accepted)
+
+
+async def receive(connection: socket.socket) -> bytes:
+    return await asyncio.wait_for(asyncio.get_running_loop().sock_recv(connection, 1), PATIENCE)
+
+
+async def test_a_busy_tcp_connection_is_reset_when_its_forwarded_port_moves(site: Site) -> None:
+    """OVN deletes the connection while cached flows still make it again. The client would hang, because replies are not translated."""
+
+    def rule(target: str) -> dict[str, Any]:
+        return manifest("OvnDnatRule", "web", ovnEip="web", ipName=target, protocol="tcp", externalPort="80", internalPort=str(PORT))
+
+    async def send_on_all() -> None:
+        for opened, accepted in connections:
+            opened.send(b"?")
+            assert await receive(accepted) == b"?"
+
+    live = site.live
+    await live.apply(
+        manifest("Vpc", "blue", enableExternal=True), manifest("Subnet", "inside", vpc="blue", cidrBlock="10.66.0.0/24,fd00:66::/64")
+    )
+    await site.start("inside", 66, client=5, old=6, new=7)
+    inner = manifest("SwitchLBRule", "inner", vip="10.99.0.1", endpoints=["10.66.0.6"], ports=[{"port": 80, "targetPort": PORT}])
+    await live.apply(address("web", "external", 150), rule("old.d"), inner)
+    listener = await site.socket("old", socket.AF_INET6, socket.SOCK_STREAM)
+    listener.bind(("::", PORT))
+    listener.listen()
+    bystander, its_server = await tcp_connection(site, "client", "10.99.0.1", 80, listener)
+    live.bed.node.vsctl("set", "Open_vSwitch", ".", "other_config:max-idle=600000")  # an emulated machine is slow
+    connections = [await tcp_connection(site, "router", one, 80, listener) for one in outside("external", 150)]
+    await live.settled()
+    with live.busy_switch():
+        for one in outside("external", 150):  # makes the switch cache the flows for picking up a connection
+            live.bed.node.appctl("dpctl/flush-conntrack", f"ct_{'ipv6' if ':' in one else 'nw'}_dst={one}")
+        await send_on_all()
+        await live.apply(rule("new.d"))
+        await send_on_all()
+    await live.settled()
+
+    for opened, _ in connections:
+        with pytest.raises(ConnectionResetError):
+            opened.send(b"?")
+            await receive(opened)
+    its_server.send(b"!")
+    assert await receive(bystander) == b"!"
+
+
 async def test_a_new_forwarded_port_ends_connections_only_until_the_switch_has_revalidated(site: Site) -> None:
     """The client's connection in the zone of its SNAT looks like one that began before the port had a target."""
     live, forwarded = site.live, outside("external", 152)[0]
