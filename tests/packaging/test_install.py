@@ -262,6 +262,16 @@ def test_crds_serve_what_kube_ovn_users_write(installed: Cluster) -> None:
         installed.request("PATCH", "/apis/kubeovn.io/v1/subnets/s", {"spec": {"natOutgoing": "yes"}}, content_type=MERGE)
 
 
+def test_helm_says_when_nobody_enforces_policies(installed: Cluster) -> None:
+    def warns(*words: str) -> bool:
+        return "enforces no NetworkPolicy" in installed.helm("upgrade", "ovnloom", str(CHART), "--dry-run=server", *words)
+
+    without_acl = "--set=config.plugins={vpc,subnet,node}"
+    assert warns(without_acl)
+    assert not warns()
+    assert not warns(without_acl, "--set=func.ENABLE_NP=false")
+
+
 def test_helm_says_when_users_are_trusted(installed: Cluster) -> None:
     """As in a cluster that is taken over from Kube-OVN: its default Subnet is there, and nobody has said anything else."""
 
