@@ -100,6 +100,7 @@ PARTS = (
     *split(Part("pairs", PATHS, cluster=CONTAINERS), **{name: name for name in TRIPLES}),
     Part("alerts", ALERTS, cluster=CONTAINERS),
     Part("gateways", (*WIRE, *OUTAGES), cluster=CONTAINERS),
+    Part("soak", files("soak", "second_day"), cluster=CONTAINERS),
     Part("specs", how="specs", cluster=CONTAINERS, choice=specs.THE_REST),
     Part("specs-serial", how="specs", cluster=CONTAINERS, choice=specs.SERIAL),
     Part("specs-policies", how="specs", cluster=CONTAINERS, choice=specs.POLICIES),
