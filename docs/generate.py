@@ -113,6 +113,7 @@ TOPICS: Mapping[str, tuple[str, ...]] = {
         "register_limit",
         "match_problems",
         "dropping_match",
+        "rows_for_missing_sets",
     ),
     "Fields that no plugin supports": ("FieldRule", "FieldRules", "UnsupportedFields"),
     "Traces": ("Arrival", "Hop"),

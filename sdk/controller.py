@@ -68,6 +68,7 @@ from ovnloom.sdk.internal.address_records import address_record, with_restored_a
 from ovnloom.sdk.internal.config_maps import CONFIG_MAPS, ConfigMap
 from ovnloom.sdk.internal.ip_objects import ip_object, recorded_ip_object, with_recorded_addresses
 from ovnloom.sdk.internal.match import dropping_match, match_problems
+from ovnloom.sdk.internal.missing_sets import rows_for_missing_sets
 from ovnloom.sdk.internal.ovn.reserved import reserve_priority
 from ovnloom.sdk.internal.pod_configs import ExtraInterface, config_of, interface_provider, is_forwarding, pod_config, why_no_pod_config
 from ovnloom.sdk.internal.valid_specs import keep_valid_spec, last_valid_spec
@@ -189,6 +190,7 @@ __all__ = [
     "register_limit",
     "replacing",
     "reserve_priority",
+    "rows_for_missing_sets",
     "shown",
     "why_no_pod_config",
     "with_recorded_addresses",

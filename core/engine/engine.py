@@ -101,6 +101,7 @@ class Engine:
         self.pending_rows.row_changed(row)
         self.marks.mark_statuses((ROW_UUID, *row))
         self.marks.mark_readers((OBSERVED, *row))
+        self.marks.rows_may_have_come_or_gone([DiffTarget(row)])
         if row.table == ROUTER_PORT_TABLE:
             self.rendering.addresses.router_port_changed(row)
         if row.table == PORT_TABLE and not self.rendering.addresses.has_row(row):
@@ -176,6 +177,8 @@ class Engine:
         """Takes the results of *batch*. Returns what may be published now, and what failed."""
         results = self.inherited.done(batch, results)
         failures = self.pending_rows.done(batch, results, members_complete=self.restart.members_complete)
+        for diff_targets in batch.diff_targets.values():
+            self.marks.rows_may_have_come_or_gone(diff_targets)
         return self.publisher.take_writes(), failures
 
     def statuses(self, timestamp: str, now: float = 0.0) -> tuple[list[Write], list[Failure]]:

@@ -3,16 +3,17 @@
 from __future__ import annotations
 
 from collections import defaultdict
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from typing import TYPE_CHECKING
 
 from ovnloom.core.engine.work_queue import WorkQueue
 from ovnloom.core.kube.kinds import VPCS
-from ovnloom.core.reading.readers import ReaderIndex
+from ovnloom.core.reading.readers import LACKING, ReaderIndex
 
 if TYPE_CHECKING:
     from ovnloom.core.kube.cache import Cache
     from ovnloom.core.kube.resource import Key, Kind, Object
+    from ovnloom.core.ovn.keys import DiffTarget
     from ovnloom.core.reading.readers import ReadKey
 
 
@@ -45,6 +46,12 @@ class Marks:
                 self.queue.add_after_subnets(reader)
             else:
                 self.queue.add(reader)
+
+    def rows_may_have_come_or_gone(self, diff_targets: Iterable[DiffTarget]) -> None:
+        """Marks who has asked whether one of these rows is lacking."""
+        for row, column, _ in diff_targets:
+            if not column:
+                self.mark_readers((LACKING, *row))
 
     def mark_statuses(self, read_key: ReadKey) -> None:
         for reader in self.status_readers.of(read_key):

@@ -481,6 +481,7 @@ class Rendering:
         for row, column in changes.maps:
             self._changed_entries.append(entries := ("entries", row.table, row.key, column))
             self.marks.mark_readers(entries)
+        self.marks.rows_may_have_come_or_gone(changes.diff_targets)
         self.applied_rows.contributions_changed(key, changes)
         self._changed(key, changes)
         self._publisher.changed(key, changes)

@@ -8,6 +8,7 @@ from ovnloom.core.base.errors import Level, Problem
 from ovnloom.core.ipam.refusals import KUBE_OVN_REASON_TEXT, POD_REASONS
 from ovnloom.core.kube.failure import WAITING, Failure
 from ovnloom.core.kube.kinds import PODS
+from ovnloom.core.reading.readers import LACKING
 
 if TYPE_CHECKING:
     from ovnloom.core.kube.resource import Key
@@ -17,6 +18,8 @@ if TYPE_CHECKING:
 class Report:
     def __init__(self) -> None:
         self._failures: list[Failure] = []
+        self._provisional: dict[Key, range] = {}  # by object, the indexes of those that may be replaced
+        self._superseded: set[int] = set()
 
     def add(self, key: Key, reason: str, message: str, *, retry: float | None = None, plugin: str = "") -> None:
         """See ``Failure``."""
@@ -41,13 +44,23 @@ class Report:
         self._failures.append(Failure(key, WAITING, message, retry))
 
     def add_warnings(self, key: Key, view: View) -> None:
-        """What plugins gave to ``view.warn`` while they looked at *key*."""
+        """What plugins gave to ``view.warn`` while they looked at *key*.
+
+        A row that it lacks may come later in this step. Then the warnings of its next rendering replace these.
+        """
+        self._superseded.update(self._provisional.pop(key, ()))
+        first = len(self._failures)
         warnings = {(key, message): reason for message, reason in view.warnings.items()} | view.warnings_elsewhere
         for (about, message), reason in warnings.items():
             if (problem := Problem.of(message, reason)).level is not Level.WAITING:
                 self._failures.append(Failure(about, problem.reason, str(problem)))
+        if warnings and any(read[0] == LACKING for read in view.reads):
+            self._provisional[key] = range(first, len(self._failures))
 
     def take(self) -> list[Failure]:
         """All failures since the last call."""
-        failures, self._failures = self._failures, []
+        failures = [failure for index, failure in enumerate(self._failures) if index not in self._superseded]
+        self._failures.clear()
+        self._provisional.clear()
+        self._superseded.clear()
         return failures

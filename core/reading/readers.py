@@ -16,9 +16,9 @@ T = TypeVar("T", bound=Object)
 # an address, which ``leases`` a pod has, whether addresses of a Subnet or pool are ``in use``, which ``addresses`` a Subnet gives, whether
 # it has more that are ``free``, the ``numbers`` of a named port, whose a port ``group`` is, which ``parts`` it has, whether there are
 # ``overlapping vpcs``, whether that of a Subnet is an ``overlapping vpc``, which ``entries`` others give a map column of a row,
-# which ``rows`` an object has, the ``uuid`` of a row, and its ``observed`` columns.
+# which ``rows`` an object has, whether a row is ``lacking``, its ``uuid``, and its ``observed`` columns.
 ReadKey: TypeAlias = tuple[str, ...]
-ROWS, ROW_UUID, OBSERVED = "rows", "uuid", "observed"
+ROWS, LACKING, ROW_UUID, OBSERVED = "rows", "lacking", "uuid", "observed"
 
 
 class _SameReads:

@@ -16,7 +16,7 @@ from ovnloom.core.ovn.keys import RowKey
 from ovnloom.core.ovn.schema import TABLES
 from ovnloom.core.reading.addresses import AddressReads
 from ovnloom.core.reading.pod_sets import PodSets
-from ovnloom.core.reading.readers import OBSERVED, ROW_UUID, ROWS, ReadKey
+from ovnloom.core.reading.readers import LACKING, OBSERVED, ROW_UUID, ROWS, ReadKey
 
 if TYPE_CHECKING:
     from ovnloom.core.base.net import Network
@@ -137,6 +137,16 @@ class View(PodSets, AddressReads):
         """
         self.reads[ROW_UUID, row.table, row.key] = None
         return (self._replica.by_key(row) or "") if self._replica else ""
+
+    def lacks_row(self, row: RowKey) -> bool:
+        """Says whether *row* is neither in the northbound database nor on its way there. The hook is called again when that changes.
+
+        The webhook and the nodes cannot know, and get ``False``.
+        """
+        self.reads[LACKING, *row] = None
+        if self._replica is None or self._store is None:
+            return False
+        return self._store.contributing_object(row) is None and not self._replica.by_key(row)
 
     def applied_rows(self, key: Key, table: str) -> Sequence[Row]:
         """The rows of *table* that the object *key*, of any kind, has in the northbound database or on their way there, ordered by their

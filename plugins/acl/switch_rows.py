@@ -22,6 +22,7 @@ from ovnloom.sdk import (
     net,
     register_limit,
     reserve_priority,
+    rows_for_missing_sets,
     shown,
 )
 from ovnloom.sdk.names import in_ovn, localnet_port, node_addresses, truncate_with_hash
@@ -152,9 +153,12 @@ def _acls_of_spec(name: str, spec: SubnetSpec, blocks: tuple[net.Network, ...], 
         for block, other in product(blocks, blocks):
             if block.version == other.version:
                 yield switch_acl(name, direction, WITHIN_SUBNET_PRIORITY, _between(f"ip{block.version}", block, other), within_subnet)
-    for acl in dict.fromkeys(spec.acls):
+    indexes = {acl: index for index, acl in enumerate(spec.acls)}  # without duplicates
+    for acl, index in indexes.items():
         match = dropping_match(acl.match) if acl.action in DROPPING else acl.match
-        yield switch_acl(name, acl.direction, acl.priority, match, acl.action)
+        row = switch_acl(name, acl.direction, acl.priority, match, acl.action)
+        yield row
+        yield from rows_for_missing_sets(row, f"spec.acls[{index}].match", "acl", view)
         if acl.action in DROPPING and (wider := _with_others(match, view.overlapping_vpc(name), view)) != match:
             yield switch_acl(name, acl.direction, acl.priority, wider, acl.action)
 

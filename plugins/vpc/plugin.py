@@ -50,6 +50,7 @@ from ovnloom.sdk import (
     hookimpl,
     key_of,
     net,
+    rows_for_missing_sets,
 )
 from ovnloom.sdk.forwarded import PEERED_VPCS, SUBNETS_BY_BALANCING
 from ovnloom.sdk.names import in_ovn
@@ -212,7 +213,9 @@ class VpcPlugin(Plugin):
         yield from routing.policies(name, routed)
         without_default_route = routing.without_default_route(external.families_of_errors(external_ports, view))
         yield from rows.dead_ends(name, without_default_route, _router_addresses(vpc, routed))
-        yield from rows.policies(vpc, source_routes.CHAIN if routing.hiding else "")
+        for index, policy in enumerate(rows.policies(vpc, source_routes.CHAIN if routing.hiding else "")):
+            yield policy
+            yield from rows_for_missing_sets(policy, f"spec.policyRoutes[{index}].match", self.name, view)
         if not is_default or cluster_ips.BALANCING in self.all_supported_fields:  # otherwise all Services need the paths that they have
             yield from cluster_ips.rows(vpc, routed, networks, view, self.cluster)
 

@@ -7,8 +7,10 @@ import re
 import pytest
 
 from ovnloom.sdk.internal.match import FLAGS, WIDTHS, dropping_match, match_problems
+from ovnloom.sdk.testing import cluster_with
 from tests.functional.acl.chassis import Chassis
 from tests.functional.ovn_server import Ovn
+from tests.plugins.acl.test_missing_sets import guarded, matches
 
 pytestmark = pytest.mark.ovn
 
@@ -50,3 +52,19 @@ def test_ovn_leaves_out_no_rule_that_drops(ovn: Ovn) -> None:
     assert not [match for match in rejected if not flows[match]]
     protocols = {flow.partition(",")[0] for flow in flows["!(tcp || udp)"]}
     assert {"icmp", "sctp", "icmp6"} <= protocols and not protocols & {"tcp", "udp", "tcp6", "udp6"}
+
+
+@pytest.mark.parametrize("match", ["ip4.src != $friends", "inport == @foes || tcp.dst == 23"])
+def test_a_drop_that_names_a_missing_set_has_flows(ovn: Ovn, match: str) -> None:
+    cluster = cluster_with()
+    cluster.apply(guarded(match))
+    [substitute] = matches(cluster) - {match}
+    ovn.northd()
+    ovn.nbctl("ls-add", "s", "--", "lsp-add", "s", "p", "--", "create", "Address_Set", "name=ovnloom.empty.acl")
+    ovn.nbctl("acl-add", "s", "from-lport", str(FIRST_PRIORITY), match, "drop")
+    ovn.nbctl("acl-add", "s", "from-lport", str(FIRST_PRIORITY + 1), substitute, "drop")
+    chassis = Chassis(ovn)
+    chassis.plug("p")
+    dump = chassis.dump()
+    assert f"priority={FIRST_PRIORITY + FLOW_OFFSET}," not in dump
+    assert f"priority={FIRST_PRIORITY + FLOW_OFFSET + 1}," in dump
