@@ -99,7 +99,6 @@ from ovnloom.sdk.names import (
     MAC_ADDRESS,
     MACHINE_PODS,
     MAY_ROUTE,
-    RETIRING_BLOCKS,
     ROUTES,
     TENANTS,
     VXLAN_PORTS,
@@ -273,7 +272,7 @@ class SubnetPlugin(Plugin):
                     yield f"spec.vpc: there is no Vpc {shown(obj.spec.vpc)} yet; the Subnet waits for it"
                 if message := networks.unknown_network(obj, view):
                     yield message
-                yield from renumbering.warnings(defaults.in_own_blocks(obj), view)
+                yield from renumbering.warnings(defaults.in_own_blocks(obj), view, self.cluster.node_switch)
             case Pod() if not obj.spec.host_network:
                 yield from attachments(obj, view).problems
                 annotated_addresses(obj, self.unsupported)
@@ -394,7 +393,7 @@ class SubnetPlugin(Plugin):
         yield Finalizer(target)
         former_blocks = growth.former_blocks(subnet, view)
         retiring = renumbering.retiring_blocks(subnet, view)
-        annotations = {APPLIED_CIDR: ",".join(map(str, subnet.current_blocks)), DEFAULTS: record, RETIRING_BLOCKS: retiring or None}
+        annotations = {APPLIED_CIDR: ",".join(map(str, subnet.current_blocks)), DEFAULTS: record, **renumbering.record(subnet, retiring)}
         annotations[FORMER_BLOCKS] = ",".join(map(str, former_blocks)) or None
         if not subnet.reached_by_nodes(self.cluster.router):
             annotations[ROUTED_BY_NODES] = "false"

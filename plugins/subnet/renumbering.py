@@ -6,12 +6,13 @@ from collections.abc import Iterable, Iterator, Mapping
 from itertools import chain
 
 from ovnloom.sdk import IPS, PODS, SUBNETS, Ip, Subnet, View, net
-from ovnloom.sdk.names import CONFIGURED_BY, IP_FAMILY, in_ovn, interconnection_port
+from ovnloom.sdk.names import CONFIGURED_BY, IP_FAMILY, RETIRING_BLOCKS, in_ovn, interconnection_port
 
 MAX_NAMED = 3  # holders in a message
 MAX_LISTED = 10  # holders in the status
 MOVABLE = ("", "StatefulSet", "VirtualMachine", "Vip")  # ``spec.podType`` of IP objects
 EVERYTHING = {4: "0.0.0.0/0", 6: "::/0"}
+RENUMBERED = "ovnloom.io/renumbered-uid"  # an annotation of a Subnet with retiring blocks. A restored Subnet has another uid
 
 
 def retiring_blocks(subnet: Subnet, view: View) -> str:
@@ -21,9 +22,16 @@ def retiring_blocks(subnet: Subnet, view: View) -> str:
         return ""
     kept = []
     for block, gateway in sorted(left.items()):
-        if any(_holders(subnet, block, left, view)):
+        if _awaits_restore(subnet, block) or any(_holders(subnet, block, left, view)):
             kept.append(f"{gateway}/{block.prefix}")
     return ",".join(kept)
+
+
+def record(subnet: Subnet, retiring: str) -> dict[str, str | None]:
+    """Returns the annotations by which the *retiring* blocks survive a restart and a restore."""
+    if not retiring:
+        return {RETIRING_BLOCKS: None, RENUMBERED: None}
+    return {RETIRING_BLOCKS: retiring, RENUMBERED: subnet.metadata.annotations.get(RENUMBERED, subnet.metadata.uid)}
 
 
 def errors(subnet: Subnet, view: View) -> Iterator[str]:
@@ -56,8 +64,8 @@ def overlaps(subnet: Subnet, vpc: str, view: View) -> Iterator[str]:
             )
 
 
-def warnings(subnet: Subnet, view: View) -> Iterator[str]:
-    """Tells the author of an edit that it begins a renumbering."""
+def warnings(subnet: Subnet, view: View, join: str) -> Iterator[str]:
+    """Tells the author of an edit that it begins a renumbering. *join* is the name of the nodes' Subnet."""
     stored = view.get(SUBNETS, subnet.metadata.name)
     if stored is None or stored.current_blocks == subnet.current_blocks:
         return
@@ -66,14 +74,28 @@ def warnings(subnet: Subnet, view: View) -> Iterator[str]:
             f"spec.cidrBlock: {block} stays in use until all who have an address there are replaced; the condition Ready names them. "
             "Add the new block to the policies and routes that name this one"
         )
+        if subnet.metadata.name == join:
+            yield f"spec.cidrBlock: open connections that a node masquerades to its address in {block} end, such as those to NodePorts"
 
 
 def notes(applied: Subnet, view: View) -> Iterator[str]:
     """Yields who is left in each retiring block, for the status and for ``explain``."""
     for block in applied.retiring_blocks:
+        if _awaits_restore(applied, block):
+            yield (
+                f"was restored during a renumbering, and keeps {block} for the objects that had an address there; "
+                f"when they are restored, run: kubectl annotate subnet {applied.metadata.name} {RENUMBERED}-"
+            )
+            continue
         holders = sorted(_holders(applied, block, applied.retiring_blocks, view))
         named = ", ".join(holders[:MAX_LISTED]) + (", …" if len(holders) > MAX_LISTED else "")
         yield f"is being renumbered, and keeps {block} until its addresses in use ({len(holders)}) are given back: {named}"
+
+
+def _awaits_restore(subnet: Subnet, block: net.Network) -> bool:
+    """Says whether holders of *block* may still come from a backup. Only the administrator knows when a restore has ended."""
+    uid = subnet.metadata.uid
+    return block in subnet.retiring_blocks and subnet.metadata.annotations.get(RENUMBERED, uid) != uid
 
 
 def _blocks_left(subnet: Subnet, view: View) -> dict[net.Network, str]:

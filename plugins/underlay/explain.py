@@ -35,7 +35,7 @@ def why_no_services(lease: AddressLease, cluster: ClusterConfig, view: View) -> 
     return (
         f"Subnet {lease.subnet} has no spec.u2oInterconnection, so the pod reaches neither the cluster's DNS nor other Services with "
         f"endpoints in Subnet {cluster.default_subnet}, unless its gateway has a route there, and egress gateways do not "
-        "apply to it; set that field to true"
+        "apply to it. Packets for ClusterIPs that nothing balances go to that gateway; set that field to true"
     )
 
 

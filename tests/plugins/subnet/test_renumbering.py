@@ -7,8 +7,10 @@ from typing import Any
 
 import pytest
 
+from ovnloom.plugins.subnet.renumbering import RENUMBERED
 from ovnloom.plugins.vip.model import VIPS
 from ovnloom.sdk import IPS, PODS, SUBNETS, Subnet
+from ovnloom.sdk.laws.manifests import exported
 from ovnloom.sdk.laws.state import Fact, differences, node_facts, objects_in, row_facts
 from ovnloom.sdk.names import CIDR, GATEWAY, IP_ADDRESS, IP_FAMILY, MAC_ADDRESS, ROUTES, in_ovn
 from ovnloom.sdk.simulation.dry_run import plain
@@ -278,3 +280,27 @@ def renumber_and_revert(plugin_name: str, original: Subnet) -> None:
     assert not cluster.units
     cluster.apply(subnet(original.spec.cidr_block, name, gateway=original.spec.gateway))
     assert not differences(before, facts())
+
+
+def test_a_restore_keeps_the_addresses_in_the_former_block(cluster: FakeCluster) -> None:
+    cluster.apply(manifest("Vip", "front", subnet="web"))
+    cluster.apply(subnet(NEW))
+    empty = default_cluster()
+    empty.apply(pod("shifts-the-uids"))
+    for kind, name, namespace in ((SUBNETS, "web", ""), (VIPS, "front", ""), (PODS, "old", "shop")):
+        stored = plain(cluster.get(kind, name, namespace))
+        empty.apply(exported({"apiVersion": kind.api_version, "kind": kind.kind, **stored}))
+    assert empty.get(IPS, "old.shop").addresses[0].startswith("10.21.0."), "a new Pod has no reason to keep the block alive"
+    assert f"kubectl annotate subnet web {RENUMBERED}-" in str(status(empty))
+
+    empty.apply({**subnet(NEW), "metadata": {"name": "web", "annotations": {RENUMBERED: None}}})
+    cluster.delete(PODS, "old", "shop")
+    assert holders(empty) == holders(cluster) != []
+    empty.delete(VIPS, "front")
+    assert gateways(empty) == NEW_GATEWAYS
+    assert RENUMBERED not in empty.get(SUBNETS, "web").metadata.annotations
+
+
+def test_the_author_hears_what_renumbering_join_ends(cluster: FakeCluster) -> None:
+    assert "such as those to NodePorts" in "".join(cluster.review(subnet("100.66.0.0/16", "join")).warnings)
+    assert "NodePorts" not in "".join(cluster.review(subnet(NEW)).warnings)
