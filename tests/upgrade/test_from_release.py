@@ -5,6 +5,7 @@
 
 from __future__ import annotations
 
+import json
 import os
 from collections.abc import Iterator
 
@@ -13,8 +14,10 @@ import pytest
 from ovnloom.sandbox import install
 from ovnloom.sandbox.paths import default_cache
 from ovnloom.sandbox.plan import Options
+from ovnloom.sdk.laws.manifests import exported
+from ovnloom.sdk.names import LOGICAL_ROUTER
 from ovnloom.sdk.workloads import TEMPLATE_HASH
-from tests.e2e.cluster import SYSTEM, TOOLS, Cluster, Json, namespace_spec, pod_spec
+from tests.e2e.cluster import SYSTEM, TOOLS, Cluster, Json, namespace_spec, pod_spec, yaml_stream
 from tests.e2e.test_outages import EGRESS, NAT, OVN, Scene, custom, scene
 from tests.upgrade.released import UPGRADE, Release, build_release, check_after, running
 from tests.upgrade.traffic import ECHO, ECHO_PORT, Traffic, cluster_ip_paths, inside
@@ -86,13 +89,54 @@ def switch_to(scene: Scene, tag: str, *helm: str, connected: tuple[str, ...] = (
     check_after(cluster, helm[0])
 
 
-@pytest.mark.usefixtures("dns")
+def with_free_addresses() -> list[Json]:
+    spec = {"type": "LoadBalancer", "loadBalancerClass": "ovnloom.io/ovn", "selector": {"pod": "none"}, "ports": [{"port": 80}]}
+    metadata = {"name": "free", "namespace": OVN, "annotations": {LOGICAL_ROUTER: OVN}}
+    return [
+        custom("OvnEip", "free", externalSubnet="external"),
+        custom("Vip", "free-1", subnet="ovn-default"),
+        custom("Vip", "free-2", subnet="ovn-default"),
+        {"apiVersion": "v1", "kind": "Service", "metadata": metadata, "spec": spec},
+    ]
+
+
+def read_stored(cluster: Cluster) -> list[Json]:
+    listed = cluster.kubectl("get", "-o", "json", "-f", "-", stdin=yaml_stream(with_free_addresses()))
+    return list(json.loads(listed)["items"])
+
+
+def wait_for_addresses(cluster: Cluster) -> list[object]:
+    def read() -> list[object]:
+        eip, *vips, service = (stored.get("status", {}) for stored in read_stored(cluster))
+        return [eip.get("v4Ip"), *(vip.get("v4ip") for vip in vips), service["loadBalancer"].get("ingress")]
+
+    cluster.eventually(lambda: all(read()), "an address for each object")
+    return read()
+
+
+@pytest.fixture(scope="module")
+def chosen_addresses(scene: Scene) -> Iterator[list[object]]:
+    """Has the addresses that the earlier release chose."""
+    scene.cluster.kubectl("create", "-f", "-", stdin=yaml_stream(with_free_addresses()))
+    yield wait_for_addresses(scene.cluster)
+    scene.cluster.kubectl("delete", "-f", "-", stdin=yaml_stream(with_free_addresses()))
+
+
+@pytest.mark.usefixtures("dns", "chosen_addresses")
 def test_upgrade(scene: Scene, to_a_service: Traffic) -> None:
     before = templates(scene.cluster)
     assert len(before) == 3, list(before)
     with to_a_service.running():
         switch_to(scene, "dev", *UPGRADE)
     assert templates(scene.cluster) == before, "a change of a template replaces the Pods"
+
+
+def test_addresses_survive_the_upgrade_and_a_restore(cluster: Cluster, chosen_addresses: list[object]) -> None:
+    assert wait_for_addresses(cluster) == chosen_addresses
+    backup = [exported(stored) for stored in read_stored(cluster)]
+    cluster.kubectl("delete", "-f", "-", stdin=yaml_stream(backup))
+    cluster.kubectl("create", "-f", "-", stdin=yaml_stream(backup[::-1]))
+    assert wait_for_addresses(cluster) == chosen_addresses
 
 
 def test_rollback(scene: Scene, release: Release) -> None:
