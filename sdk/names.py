@@ -109,6 +109,8 @@ COREFILE, COREFILE_DIGEST = "ovnloom.io/corefile", "ovnloom.io/corefile-digest" 
 FRR_CONFIG, VNI = "ovnloom.io/frr-config", "ovnloom.io/vni"  # on Pods that the controller runs and that speak BGP
 # whom a pod sees that reached itself through a Service: balancers write it, and whoever shuts pods off lets it in
 HAIRPIN_IPS = {"ip4": "169.254.42.1", "ip6": "fdc7:6f76:6e6c::1"}
+# ``pkt.mark`` of a distributed router port's ARP and neighbour discovery on a VLAN, for ``agent/flows/neighbour_replies.py``
+NEIGHBOUR_REQUEST_MARK, NEIGHBOUR_REPLY_MARK = 0x04, 0x08
 
 
 def named_pool(ip_pool: str) -> str:
@@ -207,6 +209,8 @@ __all__ = [
     "MAC_ADDRESS",
     "MANAGED_BY",
     "MAY_ROUTE",
+    "NEIGHBOUR_REPLY_MARK",
+    "NEIGHBOUR_REQUEST_MARK",
     "NETWORKS",
     "NIC",
     "NODE_LABEL",

@@ -7,7 +7,7 @@ from itertools import count
 from pathlib import Path
 
 from ovnloom.agent.base.metrics import OVN_UNSUPPORTED
-from ovnloom.agent.flows import affinity, external_arp, fragments, hairpin
+from ovnloom.agent.flows import affinity, external_arp, fragments, hairpin, neighbour_replies
 from ovnloom.agent.flows.stale_connections import StaleConnections
 from ovnloom.sdk import openflow
 from ovnloom.sdk.openflow import Flow
@@ -16,9 +16,9 @@ from ovnloom.sdk.switch.flow_keeper import FlowKeeper
 from ovnloom.sdk.switch.ovs import Switch
 from ovnloom.sdk.switch.vswitchd import database_socket
 
-_COOKIES = (affinity.COOKIE, external_arp.COOKIE, fragments.COOKIE, hairpin.COOKIE)
+_COOKIES = (affinity.COOKIE, external_arp.COOKIE, fragments.COOKIE, hairpin.COOKIE, neighbour_replies.COOKIE)
 _TURNED_OFF = (
-    "help for UDP fragments and first hairpin replies, announcements of IPv6 NAT addresses and of gateway failovers, "
+    "help for UDP fragments, first hairpin replies and ARP on VLANs, announcements of IPv6 NAT addresses and of gateway failovers, "
     "moving UDP flows to a new backend or NAT target, remembering clients with session affinity, and the plugin flows"
 )
 
@@ -70,4 +70,7 @@ class OvnFlows:
     def _flows(self, pipeline: Pipeline) -> list[Flow]:
         first, *others = fragments.flows(pipeline, userspace=self._switch.userspace)
         watched = first._replace(watched=True)  # ovn-controller deletes all flows when it starts
-        return [watched, *others, *external_arp.flows(pipeline), *hairpin.flows(pipeline), *affinity.flows(pipeline)]
+        flows = [watched, *others]
+        for flows_for in (external_arp.flows, hairpin.flows, affinity.flows, neighbour_replies.flows):
+            flows += flows_for(pipeline)
+        return flows

@@ -232,6 +232,9 @@ class UnderlayPlugin(Plugin):
         if subnet.metadata.deletion_timestamp and not view.addresses_in_use(name):
             return
         yield rows.localnet(applied, vlan)
+        if applied.on_router:
+            _, to_router = view.subnet_ports(applied)
+            yield from rows.neighbour_marks(name, to_router)
         mtu.note_smaller_mtu(applied, vlan.network, view)
         if applied.spec.private:
             _warn_of_shared_cidr(applied, subnet.spec.vlan, view)

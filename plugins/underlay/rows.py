@@ -11,7 +11,16 @@ from typing import NamedTuple
 
 from ovnloom.plugins.underlay.model import Vlan
 from ovnloom.sdk import AddressLease, Row, RowKey, SetElement, Subnet, Value, net, reserve_priority
-from ovnloom.sdk.names import GATEWAY_ID, VPC_ID, distributed_blocks, group, localnet_port, vlan_pods
+from ovnloom.sdk.names import (
+    GATEWAY_ID,
+    NEIGHBOUR_REPLY_MARK,
+    NEIGHBOUR_REQUEST_MARK,
+    VPC_ID,
+    distributed_blocks,
+    group,
+    localnet_port,
+    vlan_pods,
+)
 
 TO_NEARBY_NODES_PRIORITY = reserve_priority("Logical_Router_Policy", 31100, "from pods on a VLAN to nodes on the same one")
 BETWEEN_SUBNETS_PRIORITY = reserve_priority("Logical_Router_Policy", 31000, "traffic between Subnets")  # the plugin subnet has the same
@@ -24,6 +33,7 @@ TO_VLAN_PRIORITY = reserve_priority("Logical_Router_Policy", 29400, "to a VLAN")
 EGRESS_PRIORITY = reserve_priority("Logical_Router_Policy", 29000, "the egress path of the cluster")
 UNTRACKED_PRIORITY = reserve_priority("ACL", 31480, "routed traffic to pods on a VLAN, where it passes the localnet port")
 ARP_PRIORITY = reserve_priority("ACL", 31481, "ARP requests for the router's address on a VLAN")
+NEIGHBOURS_PRIORITY = reserve_priority("QoS", 143, "marks a router's ARP and neighbour discovery on a VLAN")
 NODE_EGRESS_CHAIN = "home"  # a chain of policies of the plugin node: each sends traffic of a node's pods to that node
 U2O_IDS = {"isU2ORoutePolicy": "true"}  # Kube-OVN's external_ids on these rows
 
@@ -66,6 +76,16 @@ def routed_to_pods(subnet: Subnet, router_mac: str = "") -> Iterator[Row]:
             received = f"(({sent}) || {ip}.src == ${overlay_blocks_set_name(subnet.spec.vpc, block.version)})"
         yield _acl(name, "to-lport", UNTRACKED_PRIORITY, f'outport == "{port}" && {sent} && {ip}.dst == ${pods}', "allow-stateless")
         yield _acl(name, "from-lport", UNTRACKED_PRIORITY, f'inport == "{port}" && {received} && {ip}.dst == {block}', "allow-stateless")
+
+
+def neighbour_marks(subnet: str, to_router: str) -> Iterator[Row]:
+    """Marks the router's requests for MAC addresses on the VLAN, and their replies. The agents let only the node that asked learn one."""
+    to_vlan = localnet_port(subnet)
+    requests = f'inport == "{to_router}" && outport == "{to_vlan}" && (arp.op == 1 || nd_ns)'
+    replies = f'inport == "{to_vlan}" && outport == "{to_router}" && !eth.mcast && (arp.op == 2 || nd_na)'
+    for match, mark in ((requests, NEIGHBOUR_REQUEST_MARK), (replies, NEIGHBOUR_REPLY_MARK)):
+        columns: dict[str, Value] = {"direction": "to-lport", "priority": NEIGHBOURS_PRIORITY, "match": match, "action": {"mark": mark}}
+        yield Row("QoS", columns, RowKey("Logical_Switch", subnet).column("qos_rules"))
 
 
 class Interconnection(NamedTuple):

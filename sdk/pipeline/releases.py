@@ -186,6 +186,7 @@ DROP_EXTERNAL_ARP_PRIORITY = 70  # in ls_in_apply_port_sec. The exceptions have 
 ADVERTISE_NEIGHBOR = 3  # the opcode of the action nd_na
 
 # Tables that OVN does not use. deploy/image/scripts/flows.py has 250.
+NEIGHBOUR_REQUESTS_TABLE = 239
 FRAGMENTS_TABLE = 240
 SAMPLING_TABLES = (241, 242, 243, 244)
 AFFINITY_TABLES = (245, 246, 247, 248, 249)

@@ -4,17 +4,19 @@ from __future__ import annotations
 
 import asyncio
 import socket
+import struct
 from ipaddress import ip_address
 
 import pytest
 
 from ovnloom.sdk.frames import advertisement
-from ovnloom.sdk.names import HAIRPIN_IPS
+from ovnloom.sdk.names import HAIRPIN_IPS, IP_ADDRESS, LOGICAL_SWITCH
 from ovnloom.sdk.pipeline.releases import RELEASES
+from ovnloom.sdk.testing import pod
 from tests.agent.conftest import a_node, bed
 from tests.agent.node import sh, wait
 from tests.functional.gateway.live import PORT
-from tests.functional.nat.test_ways import Site, address, exchange, outside, seen, site
+from tests.functional.nat.test_ways import FAR, Site, address, exchange, outside, seen, site
 from tests.functional.probes import PATIENCE, SILENCE
 from tests.plugins.underlay.objects import manifest
 
@@ -34,8 +36,8 @@ async def blue(site: Site) -> Site:
     return site
 
 
-def bindings(site: Site) -> dict[str, str]:
-    listing = ("--bare", "--columns=ip,mac", "find", "MAC_Binding", "logical_port=blue-external")
+def bindings(site: Site, port: str = "blue-external") -> dict[str, str]:
+    listing = ("--bare", "--columns=ip,mac", "find", "MAC_Binding", f"logical_port={port}")
     words = site.live.bed.node.run("ovn-sbctl", f"--db={site.live.ovn.ovn.remote('sb')}", *listing).split()
     return dict(zip(words[::2], words[1::2], strict=True))
 
@@ -57,6 +59,38 @@ async def test_announcements_update_mac_bindings_and_add_none(blue: Site) -> Non
     await asyncio.to_thread(wait, lambda: {bindings(blue)[one] for one in gateway} == {NEW_MAC}, "the gateway's new MAC")
     await blue.live.settled()
     assert set(bindings(blue)) == set(gateway)
+
+
+def replies_to(router_mac: bytes, addresses: tuple[str, str]) -> list[bytes]:
+    """Returns the frames by which a host with *addresses* answers a router."""
+    mac = bytes.fromhex(NEW_MAC.replace(":", ""))
+    ipv4, ipv6 = (ip_address(one).packed for one in addresses)
+    arp = struct.pack("!6s6sHHHBBH6s4s6s4x", router_mac, mac, 0x0806, 1, 0x0800, 6, 4, 2, mac, ipv4, router_mac)
+    ethernet = struct.pack("!6s6sH", router_mac, mac, 0x86DD)
+    ip = struct.pack("!IHBB16s16s", 6 << 28, 32, socket.IPPROTO_ICMPV6, 255, ipv6, ip_address("fe80::1").packed)
+    solicited = struct.pack("!B3xB3x16sBB6s", 136, 0x60, ipv6, 2, 1, mac)
+    return [arp, ethernet + ip + solicited]
+
+
+async def test_only_the_node_that_asked_learns_a_neighbour_on_a_vlan(site: Site) -> None:
+    """Physical switches flood the replies to a distributed router port, and every node would insert the same row."""
+    live, port = site.live, "ovn-cluster-public"
+    sh("ip", "link", "set", "br-public", "up")
+    await live.apply(manifest("Subnet", "public", u2oInterconnection=True))
+    addresses = outside("public", 50)
+    await live.apply(pod("wired", "d", "node1", annotations={LOGICAL_SWITCH: "public", IP_ADDRESS: ",".join(addresses)}))
+    router_mac = live.ovn.ovn.nbctl("--bare", "--columns=mac", "list", "Logical_Router_Port", port).strip()
+    stranger = outside("public", 99)
+    wire = await site.socket("router", socket.AF_PACKET, socket.SOCK_RAW)
+    with live.busy_switch():  # the cached drops must not hit the gateway's replies
+        for frame in replies_to(bytes.fromhex(router_mac.replace(":", "")), stranger):
+            wire.sendto(frame, ("public", 0))
+        for target, answer in zip(FAR, seen("far", addresses), strict=True):
+            assert await exchange(await site.flow("wired", target)) == answer
+    await live.settled()
+    learned = bindings(site, port).keys()
+    assert learned >= set(outside("public", 254))
+    assert not learned & set(stranger)
 
 
 async def first_reply(site: Site, vip: str, seconds: float) -> str:

@@ -60,7 +60,8 @@ async def test_each_stage_is_in_the_table_that_the_release_names(bed: Bed) -> No
             assert tables[stage] == pipeline.table(stage), stage
 
         text = "\n".join(text for _, _, text in of_ovn)
-        assert not {releases.FRAGMENTS_TABLE, *releases.SAMPLING_TABLES, *releases.AFFINITY_TABLES} & {table for _, table, _ in of_ovn}
+        ours = {releases.NEIGHBOUR_REQUESTS_TABLE, releases.FRAGMENTS_TABLE, *releases.SAMPLING_TABLES, *releases.AFFINITY_TABLES}
+        assert not ours & {table for _, table, _ in of_ovn}
         masks = re.findall(r"reg10=\w+/(0x\w+)", text) + re.findall(r"/(0x\w+)->reg10", text)
         assert masks
         for mask in masks:
