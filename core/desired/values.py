@@ -77,6 +77,8 @@ class Tombstone(msgspec.Struct, frozen=True):
     Nothing is written while it is returned. When some of its *elements* are no longer returned with the same *of*, these
     elements and the *rows* are written, in the transaction that has the rest of the change. *of* names what they outlive.
 
+    One without *elements* keeps *rows* that other tombstones refer to. It ends early when it is returned again.
+
     A controller that starts deletes the rows of earlier tombstones; ``verify`` ignores them.
     In tests, ``cluster.elapse`` lets their time pass.
     """

@@ -13,7 +13,6 @@ from ovnloom.sdk import ClusterConfig, Contribution, SetElement, Tombstone, View
 from ovnloom.sdk.translated import ExternalPort, Guard, external_ports
 
 EVERYBODY = {4: ("0.0.0.0/1", "128.0.0.0/1"), 6: ("::/1", "8000::/1")}
-NOBODY = {4: "0.0.0.0", 6: "::"}  # no packet that a router sends has this source
 OUTLIVES_GUARDS = 1100.0  # seconds: more than ``Guard.after`` drops anything for
 
 
@@ -28,7 +27,7 @@ def of_vpc(vpc: str, view: View, cluster: ClusterConfig) -> Iterator[Contributio
             for family in (block.version for block in subnet.blocks):
                 yield (members := port.not_routed(family))
                 yield from (SetElement(members.key, "addresses", block) for block in EVERYBODY[family] if not is_egress)
-                yield Tombstone(port.name, OUTLIVES_GUARDS, (members,), (SetElement(members.key, "addresses", NOBODY[family]),))
+                yield Tombstone(port.name, OUTLIVES_GUARDS, (members,), ())
 
 
 def of_rule(translation: Translation, view: View, cluster: ClusterConfig) -> Iterator[Contribution]:
