@@ -17,7 +17,7 @@ INSIDE = {"4": "10.235.0.", "6": "fd00:235::"}
 PLAIN = {"4": "10.235.1.", "6": "fd00:235:1::"}
 EVERYWHERE = {"4": "0.0.0.0/0", "6": "::/0"}
 ROUTER = 254
-PLACES = {"near": (NAME, INSIDE, 5), "far": (NAME, INSIDE, 6), "plain": (f"{NAME}-plain", PLAIN, 5), "vlan": ("external", OUTSIDE, 50)}
+PLACES = {"near": (NAME, INSIDE, 5), "far": (NAME, INSIDE, 6), "plain": (f"{NAME}-plain", PLAIN, 5), "vlan": ("external", OUTSIDE, 40)}
 
 
 class Promise(NamedTuple):

@@ -30,7 +30,7 @@ STEADY_NODES, CHANGING_NODE = ("node1", "node2"), "node3"
 @pytest.fixture
 def tenant(cluster: Cluster) -> Tenant:
     """Stays in the cluster, so that a failure can be examined."""
-    cluster.kubectl("drain", CHANGING_NODE, "--ignore-daemonsets", "--delete-emptydir-data")
+    cluster.kubectl("drain", CHANGING_NODE, "--ignore-daemonsets", "--delete-emptydir-data", "--force")
     cluster.steady()
     cluster.kubectl("label", "--overwrite", "node", STEADY_NODES[1], CHANGING_NODE, f"{GATEWAY_LABEL}=true")
     made = Tenant(cluster, STEADY_NODES[1])
