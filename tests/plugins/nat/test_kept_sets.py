@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from copy import deepcopy
 from typing import Any
 
 from ovnloom.plugins.nat.leaks import OUTLIVES_GUARDS
@@ -11,7 +12,7 @@ from tests.plugins.underlay.objects import manifest, network, vlan
 
 
 def kept_sets(cluster: FakeCluster) -> dict[str, Any]:
-    return {name: row for name, row in cluster.rows("Address_Set").items() if name.startswith("not_routed.")}
+    return {name: deepcopy(row) for name, row in cluster.rows("Address_Set").items() if name.startswith("not_routed.")}
 
 
 def test_they_stay_for_a_while_and_return_to_their_vpc() -> None:
