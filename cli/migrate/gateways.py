@@ -36,8 +36,11 @@ def replace_gateways(steps: Steps) -> None:
         selector = _selector(workload["spec"]["selector"]["matchLabels"])
         _copy_connections(cluster, cluster.pods(selector, namespace=workload["metadata"]["namespace"]))
         objects.delete(cluster, [workload], "--cascade=foreground" if kind == "Deployment" else "--cascade=background")
-        _requeue(steps, *(owner["name"] for owner in workload["metadata"].get("ownerReferences", ()) if owner["kind"] == "VpcNatGateway"))
+        nat_gateways = [owner["name"] for owner in workload["metadata"].get("ownerReferences", ()) if owner["kind"] == "VpcNatGateway"]
+        _requeue(steps, *nat_gateways)
         steps.wait(partial(_is_replaced, cluster, workload, not steps.to_kube_ovn), f"a new {kind} {name} that is ready")
+        if steps.to_kube_ovn and nat_gateways:
+            steps.say(f"{name} forwards packets before it has its rules; restart pings and connections through it that stall")
         replaced = True
     for agent in _our_agents(cluster) if replaced else ():
         cluster.exec(agent, "rm", "-rf", CONNECTIONS)

@@ -181,6 +181,8 @@ def _restore_node(steps: Steps, node: str) -> None:
     objects.delete(steps.cluster, [pod for pod in steps.parked(node) if steps.is_target(pod)])
     if ours and _reads_our_database(steps, node) and steps.cluster.exec(ours[0], "sh", "-c", CEDE):
         steps.park_switch(node)
+    elif ours and not steps.parked(node):
+        steps.say(f"the switch of {node} starts without flows; its Pods lose packets until ovn-controller has written them")
     if steps.parked(node):
         _await_handover(steps, node)
     else:  # an interrupted run may have left the Pod of a failed handover

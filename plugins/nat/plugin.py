@@ -134,7 +134,9 @@ class NatPlugin(Plugin):
         return None
 
     @hookimpl
-    def admission_warnings(self, obj: Object) -> Iterable[str]:
+    def admission_warnings(self, obj: Object, view: View) -> Iterable[str]:
+        if isinstance(obj, OvnFip | OvnDnatRule):
+            return leaks.warnings(obj, view)
         return pods.invalid_annotations(obj) if isinstance(obj, Pod) else ()
 
     @hookimpl

@@ -9,7 +9,7 @@ from collections.abc import Iterator
 import msgspec
 
 from ovnloom.plugins.subnet import kept
-from ovnloom.sdk import IPS, PODS, VPCS, AddressRequest, Ip, Pod, Subnet, View, Warn, net, shown
+from ovnloom.sdk import IPS, PODS, SUBNETS, VPCS, AddressRequest, Ip, Pod, Subnet, View, Warn, net, shown
 
 IMMUTABLE = {  # fields of an IP object that cannot be changed: the attribute of ``Ip.spec`` and the field's name
     "subnet": "subnet",
@@ -139,3 +139,15 @@ def _holder(subnet: str, address: str, port: str, asker: str, view: View) -> str
     if namespace != asker:
         return "an object outside this Namespace"
     return f"pod {namespace}/{name}" if existing else f"IP object {ip.metadata.name}"
+
+
+def stale_sources(subnet: Subnet, view: View) -> Iterator[str]:
+    """Yields a warning if an edit changes the source NAT of running Pods."""
+    stored = view.get(SUBNETS, subnet.metadata.name)
+    if stored is None or not view.addresses_in_use(subnet.metadata.name):
+        return
+    effect = "open TCP connections keep their source address; reconnect those that need the new one"
+    if bool(stored.spec.nat_outgoing) != bool(subnet.spec.nat_outgoing):
+        yield f"spec.natOutgoing: {effect}"
+    elif stored.spec.nat_outgoing_policy_rules != subnet.spec.nat_outgoing_policy_rules:
+        yield f"spec.natOutgoingPolicyRules: {effect}"

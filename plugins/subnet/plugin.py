@@ -273,6 +273,7 @@ class SubnetPlugin(Plugin):
                 if message := networks.unknown_network(obj, view):
                     yield message
                 yield from renumbering.warnings(defaults.in_own_blocks(obj), view, self.cluster.node_switch)
+                yield from changes.stale_sources(obj, view)
             case Pod() if not obj.spec.host_network:
                 yield from attachments(obj, view).problems
                 annotated_addresses(obj, self.unsupported)

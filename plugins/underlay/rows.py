@@ -7,7 +7,7 @@ pods' default gateway. Its policies forward all traffic that is not for pods as 
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Sequence
-from typing import NamedTuple
+from typing import Any, NamedTuple
 
 from ovnloom.plugins.underlay.model import Vlan
 from ovnloom.sdk import AddressLease, Row, RowKey, SetElement, Subnet, Value, net, reserve_priority
@@ -84,7 +84,7 @@ def neighbour_marks(subnet: str, to_router: str) -> Iterator[Row]:
     requests = f'inport == "{to_router}" && outport == "{to_vlan}" && (arp.op == 1 || nd_ns)'
     replies = f'inport == "{to_vlan}" && outport == "{to_router}" && !eth.mcast && (arp.op == 2 || nd_na)'
     for match, mark in ((requests, NEIGHBOUR_REQUEST_MARK), (replies, NEIGHBOUR_REPLY_MARK)):
-        columns: dict[str, Value] = {"direction": "to-lport", "priority": NEIGHBOURS_PRIORITY, "match": match, "action": {"mark": mark}}
+        columns: dict[str, Any] = {"direction": "to-lport", "priority": NEIGHBOURS_PRIORITY, "match": match, "action": {"mark": mark}}
         yield Row("QoS", columns, RowKey("Logical_Switch", subnet).column("qos_rules"))
 
 

@@ -272,6 +272,11 @@ def test_helm_says_when_nobody_enforces_policies(installed: Cluster) -> None:
     assert not warns(without_acl, "--set=func.ENABLE_NP=false")
 
 
+def test_helm_says_what_hairpins_from_the_vip_cost(installed: Cluster) -> None:
+    plugins = '--set-json=config.plugins=["vpc", "subnet", "node", {"service": {"hairpinFromVip": true}}]'
+    assert "may lose the first reply" in installed.helm("upgrade", "ovnloom", str(CHART), "--dry-run=server", plugins)
+
+
 def test_helm_says_when_users_are_trusted(installed: Cluster) -> None:
     """As in a cluster that is taken over from Kube-OVN: its default Subnet is there, and nobody has said anything else."""
 
