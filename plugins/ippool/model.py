@@ -14,6 +14,7 @@ from ovnloom.sdk.names import IP_ADDRESS, IP_POOL, group
 READY = "UpdateIPAMSucceeded"  # reasons of Kube-OVN's conditions
 INVALID = "UpdateIPAMFailed"
 LARGEST_COUNT = 32  # of ``spec.ipCount``, as in Kube-OVN
+CHOSEN = "ovnloom.io/chosen-addresses"  # an annotation with the pool's name and ``status.ips``, because a backup has no status
 
 
 def _read_entry(entry: str) -> None:
@@ -86,7 +87,15 @@ class IpPool(Object):
     @property
     def chosen(self) -> tuple[str, ...]:
         """``status.ips``: the addresses that were chosen for ``spec.ipCount``, the first ones first."""
-        return tuple(_status(self).get("ips") or ())
+        return tuple(_status(self).get("ips") or ()) or self.recorded
+
+    @property
+    def recorded(self) -> tuple[str, ...]:
+        """The same, from the annotation. A copy under another name has none."""
+        name, _, addresses = self.metadata.annotations.get(CHOSEN, "").partition(" ")
+        if name != self.metadata.name:
+            return ()
+        return tuple(filter(net.is_address, addresses.split(",")[: 2 * LARGEST_COUNT]))
 
     def has(self, address: str) -> bool:
         """Whether *address*, which is one, is in the pool."""

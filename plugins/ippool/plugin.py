@@ -185,13 +185,15 @@ class IpPoolPlugin(Plugin):
         entries = self._wanted_entries(pool, view)
         if pool.metadata.deletion_timestamp and not view.addresses_in_use(pool.full_name, ",".join(entries)):
             return
-        if not pool.metadata.deletion_timestamp and (errors := list(self._errors(pool, view))):
+        errors = [] if pool.metadata.deletion_timestamp else list(self._errors(pool, view))
+        if errors:
             entries = model.applied_entries(pool)
             for message in errors:
                 view.warn(message, model.INVALID, in_part=True)
         for message in left_out(pool, _subnet(pool, view)):
             view.warn(message, model.INVALID)
         yield Finalizer(key_of(IP_POOLS, pool))
+        yield _record(pool, pool.chosen if errors else entries)
         if view.get_referenced(SUBNETS, pool.spec.subnet, pool) is None:
             view.warn(f"spec.subnet: there is no Subnet {shown(pool.spec.subnet)}; create it or name another", model.INVALID, in_part=True)
         yield AddressPool(pool.metadata.name, pool.spec.subnet, tuple(entries), pool.spec.namespaces or None)
@@ -286,6 +288,12 @@ def _subnet(pool: IpPool, view: View) -> Subnet | None:
     """The Subnet of *pool*, with the blocks that count now."""
     name = pool.spec.subnet[:253]
     return view.applied_subnet(name) or view.get(SUBNETS, name) if name else None
+
+
+def _record(pool: IpPool, entries: Sequence[str]) -> Annotations:
+    """Returns the annotation by which a pool with ``spec.ipCount`` gets its *entries* again after a restore."""
+    record = f"{pool.metadata.name} {','.join(entries)}" if pool.spec.ip_count and entries else None
+    return Annotations(key_of(IP_POOLS, pool), {model.CHOSEN: record})
 
 
 def _pods_left_out(pool: IpPool, view: View) -> dict[str, str]:

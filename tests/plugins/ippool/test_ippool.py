@@ -9,7 +9,9 @@ import pytest
 
 from ovnloom.plugins.ippool.model import IP_POOLS, IpPool
 from ovnloom.sdk import NAMESPACES, PODS, SUBNETS, Invalid
+from ovnloom.sdk.laws.manifests import exported
 from ovnloom.sdk.names import IP_ADDRESS, IP_FAMILY, IP_POOL, LOGICAL_SWITCH
+from ovnloom.sdk.simulation.dry_run import plain
 from ovnloom.sdk.testing import FakeCluster, pod
 from tests.copies import built_once, default_cluster
 
@@ -452,3 +454,19 @@ def test_kubectl_says_of_an_address_outside_what_the_event_says(cluster: FakeClu
         message = str(invalid)
     assert message == f"annotation {IP_ADDRESS}: {words}"
     assert told(cluster, "web").startswith(message)
+
+
+def test_restored_pools_get_the_addresses_that_were_chosen_for_them(cluster: FakeCluster) -> None:
+    backup = {}
+    for name in ("first", "second"):
+        counted = pool(name) | {"spec": {"subnet": "ovn-default", "ipCount": 2}}
+        cluster.apply(counted)
+        backup[name] = exported(counted | {"metadata": plain(cluster.get(IP_POOLS, name))["metadata"]})
+    empty = default_cluster()
+    for name in reversed(backup):
+        empty.apply(backup[name])
+        assert status(empty, name)["ips"] == status(cluster, name)["ips"]
+
+    backup["first"]["metadata"]["name"] = "copy"
+    empty.apply(backup["first"])
+    assert ready(empty, "copy") == ("True", "")
