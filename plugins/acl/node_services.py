@@ -11,9 +11,10 @@ from dataclasses import replace
 from typing import Any, NamedTuple
 
 import msgspec
+from msgspec.structs import replace as replace_struct
 
 from ovnloom.plugins.acl import admin
-from ovnloom.plugins.acl.model import PROTOCOLS, Peer, Port, Rule
+from ovnloom.plugins.acl.model import PROTOCOLS, EgressRule, Peer, Port, Rule
 from ovnloom.sdk import NAMESPACES, NODES, PODS, SUBNETS, Kind, Object, Pod, RowKey, Subnet, View, net, readable, selectors
 from ovnloom.sdk.names import REACHED_THROUGH_NODE
 from ovnloom.sdk.services import SERVICES, Service, ServicePort
@@ -107,6 +108,27 @@ def matches(namespace: str, rule: Rule, view: View, join: str) -> Iterator[tuple
             if ports and any(_selects_all(peer, namespace, service, view) for peer in peers):
                 family, listed = f"ip{address.version}", " || ".join(f"{PROTOCOLS[port.protocol]}.dst == {port.port}" for port in ports)
                 yield family, f"{family}.dst == {address} && ({listed})"
+
+
+def with_excepted_vips(rule: Rule, view: View, join: str) -> Rule:
+    """Returns *rule*, in which a block that excepts an endpoint also excepts its ClusterIP."""
+    if not isinstance(rule, EgressRule):
+        return rule
+    return replace_struct(rule, to=[_except_vips(peer, view, join) for peer in rule.to])
+
+
+def _except_vips(peer: Peer, view: View, join: str) -> Peer:
+    if not peer.ip_block or not peer.ip_block.except_ or peer.errors():
+        return peer
+    _, exceptions = peer.ip_block.read()
+    allowed = [address for address in _unambiguous_addresses(view, join) if _block_has(peer, address)]
+    excepted = set()
+    for vip in _vips(allowed, view):
+        for endpoint in _endpoints(vip, view):
+            if any(exception.contains(endpoint.address) for exception in exceptions):
+                excepted.add(str(net.block_of(str(vip.address))))
+    ip_block = replace_struct(peer.ip_block, except_=[*peer.ip_block.except_, *sorted(excepted)])
+    return replace_struct(peer, ip_block=ip_block)
 
 
 def allowed_by_address(rules: Sequence[Rule], view: View, join: str) -> Iterator[tuple[int, Vip]]:

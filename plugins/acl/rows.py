@@ -67,7 +67,8 @@ def policy_rows(policy: NetworkPolicy, view: View, log_rate: int, join: str, *, 
 def _acls(policy: NetworkPolicy, name: str, vpc: str, view: View, log_rate: int, join: str, *, lax: bool) -> Iterator[Contribution]:
     """The ACLs of the port group *name*, which has those of the policy's pods that are in *vpc*; see ``view.port_group_by_vpc``."""
     meta, stateful = policy.metadata, False
-    for which, rules in policy.directions():
+    for which, written in policy.directions():
+        rules = [node_services.with_excepted_vips(rule, view, join) for rule in written]
         direction = DIRECTIONS[which]
         side = f"{direction.side} == @{name}"
         log = _logging(policy, "drop", name, direction, log_rate)

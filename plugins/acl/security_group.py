@@ -252,7 +252,7 @@ def _part_rows(found: SecurityGroup, name: str, vpc: str, view: View, join: str)
                 continue
             action = "allow-related" if rule.action == "allow" else rule.action
             matches = list(_matches(direction, rule, remote, vpc, view if action == "drop" else None))
-            if direction is INGRESS and rule.action == "allow" and not remote and not vpc:
+            if direction is INGRESS and not remote and not vpc:
                 matches += _from_nodes(rule, join, view)
             for match in matches:
                 yield _acl(

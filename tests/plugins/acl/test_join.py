@@ -68,3 +68,8 @@ def test_a_security_group_does_the_same(nodes: FakeCluster) -> None:
     nodes.apply(security_group(ingressRules=[{**rule, "remoteAddress": "100.64.0.0/16"}]))
     nodes.apply(pod("hook", annotations={"ovn.kubernetes.io/security_groups": "web"}))
     assert admitted(nodes) == {"n2", "n3"}
+
+    address = nodes.get(NODES, "n2").metadata.annotations[IP_ADDRESS].partition(",")[0]
+    drop = {**rule, "remoteAddress": address, "policy": "drop"}
+    nodes.apply(security_group(ingressRules=[drop, {**rule, "remoteAddress": "100.64.0.0/16", "priority": 5}]))
+    assert admitted(nodes) == {"n3"}

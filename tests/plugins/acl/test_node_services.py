@@ -74,6 +74,8 @@ def egress(*rules: dict[str, Any]) -> dict[str, Any]:
         ([to(f"{master}/32", {"port": 6443}) for master in MASTERS], {"api"}),
         ([to("0.0.0.0/0", {"port": 6000, "endPort": 7000})], {"api"}),
         ([to("0.0.0.0/0", but="10.0.0.0/8")], {"api"}),
+        ([to("0.0.0.0/0", but="172.31.0.0/24")], {"dns"}),
+        ([to("0.0.0.0/0", but="172.31.0.0/24"), {"ports": [{"port": 6443}]}], {"api", "dns"}),
         ([{"ports": [{"port": 6443}]}], {"api"}),
         ([to("172.31.0.0/24", {"port": 443})], set()),
         ([to("172.31.0.0/24", {"port": 6443, "protocol": "UDP"})], set()),
