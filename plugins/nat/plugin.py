@@ -135,7 +135,7 @@ class NatPlugin(Plugin):
 
     @hookimpl
     def admission_warnings(self, obj: Object, view: View) -> Iterable[str]:
-        if isinstance(obj, OvnFip | OvnDnatRule):
+        if isinstance(obj, Rule):
             return leaks.warnings(obj, view)
         return pods.invalid_annotations(obj) if isinstance(obj, Pod) else ()
 

@@ -13,6 +13,7 @@ from tests.plugins.underlay.objects import manifest
 WEB = manifest("Subnet", "web", cidrBlock="10.20.0.0/24", namespaces=["shop"], natOutgoing=True)
 FIP = manifest("OvnFip", "web", ovnEip="web", ipName="old.shop")
 DNAT = manifest("OvnDnatRule", "web", ovnEip="web", ipName="old.shop", protocol="tcp", externalPort="80", internalPort="80")
+BALANCER = manifest("RouterLBRule", "web", vpc="ovn-cluster", ovnEip="web", selector=["app:blue"], ports=[{"port": 80}])
 EXCEPTION = {"action": "forward", "match": {"dstIPs": "192.0.2.0/24"}}
 
 
@@ -23,6 +24,7 @@ EXCEPTION = {"action": "forward", "match": {"dstIPs": "192.0.2.0/24"}}
         (WEB, {"natOutgoingPolicyRules": [EXCEPTION]}, "keep their source address"),
         (FIP, {"ipName": "new.shop"}, "at its own address on any port"),
         (DNAT, {"ipName": "new.shop"}, "may stay with the former target"),
+        (BALANCER, {"selector": ["app:green"]}, "only when it sends"),
     ],
 )
 def test_only_an_edit_is_warned_of(stored: dict[str, Any], edit: dict[str, Any], words: str) -> None:
