@@ -41,6 +41,7 @@ __all__ = [
 ]
 
 TEMPLATE_HASH = ANNOTATION + "generate-hash"
+_NOT_IN_BACKUPS = {"velero.io/exclude-from-backup": "true"}
 _FILTER_NOTE = "ovnloom-filtered"
 
 
@@ -191,12 +192,16 @@ def owned(
 ) -> ManagedObject:
     """An object that lives as long as *owner*, an ``owner_reference``.
 
-    A workload is written by server-side apply: a field that *spec* leaves out or sets to ``None`` is removed.
+    A workload is written by server-side apply: a field that *spec* leaves out or sets to ``None`` is removed. Backups leave it out,
+    because a restore drops its owner, and the controller may not change a workload without one.
     """
+    is_workload = "template" in spec
+    if is_workload:
+        labels = {**labels, **_NOT_IN_BACKUPS}
     metadata: dict[str, object] = {"name": name, "namespace": namespace or None, "labels": labels, "ownerReferences": [owner]}
     metadata["annotations"] = {OWNER_UID: owner["uid"], **(annotations or {})}
     manifest = {"apiVersion": kind.api_version, "kind": kind.kind, "metadata": metadata, "spec": spec}
-    return ManagedObject(Key(kind.resource, namespace, name), _without_none(manifest), apply="template" in spec)
+    return ManagedObject(Key(kind.resource, namespace, name), _without_none(manifest), apply=is_workload)
 
 
 def _without_none(fields: Mapping[str, object]) -> dict[str, object]:

@@ -310,6 +310,11 @@ def test_explain_says_that_a_pod_on_a_plain_vlan_is_not_served() -> None:
     assert said in cluster.ask("explain", PODS, "web", TEAM)
 
 
+def test_backups_leave_the_deployment_out() -> None:
+    """A restored one has no owner, and would block the gateway."""
+    assert deployment(prepared(gateway()))["metadata"]["labels"]["velero.io/exclude-from-backup"] == "true"
+
+
 def test_a_deployment_of_somebody_else_stays() -> None:
     cluster = prepared({**controller(), "metadata": {"name": "out", "namespace": TEAM}}, gateway())
     assert "Deployment out does not belong to this gateway" in message(cluster) and not deployment(cluster)
