@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 
 from ovnloom.plugins.subnet.model import has_vpc
+from ovnloom.plugins.subnet.restored import CREATED_WITH, was_assigned
 from ovnloom.plugins.subnet.validate import SELECTORS
 from ovnloom.sdk import NAMESPACES, SUBNETS, VPCS, Invalid, NotYet, Pod, Subnet, View, shown
 from ovnloom.sdk.attachments import Attachment
@@ -91,6 +92,19 @@ def candidate_subnets(pod: Pod, view: View, fallback: str, attachment: Attachmen
     if view.has_any(SUBNETS, "outside default vpc", "true"):  # without such Subnets no other Vpc matters
         view.require_fresh(VPCS, pod)
     return (fallback,)
+
+
+def why_in_wrong_vpc(pod: Pod, default: Subnet, view: View) -> str:
+    """Returns a warning if *pod*, which is in the *default* Subnet, started before a Subnet of another Vpc listed its Namespace."""
+    bound = [subnet for subnet in view.select(SUBNETS, "namespace", pod.metadata.namespace) if in_ovn(subnet.spec.provider)]
+    if not bound or any(subnet.spec.vpc in ("", default.spec.vpc) for subnet in bound):
+        return ""
+    if CREATED_WITH not in pod.metadata.annotations or not was_assigned(pod, LOGICAL_SWITCH):
+        return ""
+    return (
+        f"the pod is in Subnet {default.metadata.name}, because it started before Subnet {bound[0].metadata.name} listed its Namespace; "
+        f"recreate it to move it into Vpc {bound[0].spec.vpc}"
+    )
 
 
 def with_switch(names: Sequence[str], provider: str, view: View) -> Sequence[str]:

@@ -26,7 +26,7 @@ from ovnloom.plugins.subnet import (
     rows,
 )
 from ovnloom.plugins.subnet.annotations import annotated_addresses, ignored_changes
-from ovnloom.plugins.subnet.candidates import bound_subnets, subnets_of_namespace, with_switch, with_vpc
+from ovnloom.plugins.subnet.candidates import bound_subnets, subnets_of_namespace, why_in_wrong_vpc, with_switch, with_vpc
 from ovnloom.plugins.subnet.chassis import requested_chassis, template_variables
 from ovnloom.plugins.subnet.fields import FIELDS
 from ovnloom.plugins.subnet.kubevirt import INSTANCES, MIGRATION_JOB, MIGRATIONS, VIRTUAL_MACHINES, Instance, VirtualMachine
@@ -466,6 +466,9 @@ class SubnetPlugin(Plugin):
         for message in ignored_changes(pod, lease):
             if not restored.is_unpublished(lease, view):
                 view.warn(message, INVALID_NETWORK)
+        in_default_subnet = lease.subnet == self.cluster.default_subnet and lease.provider == DEFAULT_PROVIDER
+        if in_default_subnet and (message := why_in_wrong_vpc(pod, subnet, view)):
+            view.warn(message, "StartedBeforeSubnet")
         if message := networks.unreachable_pods(subnet, pod.spec.node_name, view):
             if pod.metadata.annotations.get(ALLOCATED) != "true":
                 raise Invalid(message)

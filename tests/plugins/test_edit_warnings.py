@@ -6,6 +6,7 @@ from typing import Any
 
 import pytest
 
+from ovnloom.sdk.names import LOGICAL_SWITCH
 from ovnloom.sdk.testing import pod
 from tests.copies import default_cluster
 from tests.plugins.underlay.objects import manifest
@@ -33,3 +34,11 @@ def test_only_an_edit_is_warned_of(stored: dict[str, Any], edit: dict[str, Any],
     edited = {**stored, "spec": stored["spec"] | edit}
     assert words in "".join(cluster.review(edited).warnings)
     assert words not in "".join(cluster.review(stored).warnings)
+
+
+def test_a_pod_hears_that_it_started_before_the_subnet_of_its_vpc() -> None:
+    cluster = default_cluster()
+    cluster.apply(pod("early", "shop"), pod("chose", "shop", annotations={LOGICAL_SWITCH: "ovn-default"}), pod("stranger"))
+    cluster.apply(manifest("Vpc", "blue"), manifest("Subnet", "shop", vpc="blue", cidrBlock="10.20.0.0/24", namespaces=["shop"]))
+    cluster.apply(pod("late", "shop"))
+    assert {failure.key.name for failure in cluster.failures if failure.reason == "StartedBeforeSubnet"} == {"early"}

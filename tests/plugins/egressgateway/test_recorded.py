@@ -54,4 +54,5 @@ def test_a_scene(scene: str) -> None:
                 assert {field: value for field, value in ours["workload"].items() if value} == theirs["workload"]
                 assert ours["ready"] or not theirs["ready"], step["note"]
             elif kind == DEPLOYMENTS.kind and (made := cluster.get(DEPLOYMENTS, place[1], place[0])):
-                assert (made.metadata.labels, made.spec.replicas) == (recorded["metadata"]["labels"], recorded["spec"]["replicas"])
+                assert made.metadata.labels == recorded["metadata"]["labels"] | {"velero.io/exclude-from-backup": "true"}
+                assert made.spec.replicas == recorded["spec"]["replicas"]
