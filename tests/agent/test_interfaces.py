@@ -234,7 +234,8 @@ async def test_rates_and_mirrors_are_those_of_the_interface(bed: Bed, netns: str
     assert (await bed.add(netns)).status == (await bed.add(netns, interface="net1", provider=BLUE)).status == 200
 
     def rate(port: str) -> str:
-        return bed.node.vsctl("get", "QoS", bed.node.vsctl("get", "Port", port, "qos"), "other_config:max-rate").strip('"')
+        qos = bed.node.vsctl("get", "Port", port, "qos")  # a change replaces this row
+        return bed.node.vsctl("--if-exists", "get", "QoS", qos, "other_config:max-rate").strip('"')
 
     assert (rate(PORT), rate(NET1)) == ("10000000", "20000000")
     bed.pod(further={BLUE: BLUE_ANNOTATIONS | {"ingress_rate": "30"}}, ingress_rate="10")

@@ -122,8 +122,11 @@ class Served:
         if not self._applied:
             return
         for manifest in reversed(self._applied.values()):
-            if self.get(manifest):
+            try:
                 self.delete(manifest)
+            except urllib.error.HTTPError as error:
+                if error.code != 404:  # the controller deletes IP objects with their owners
+                    raise
         self.settle()
         self._applied.clear()
         self.stop()
