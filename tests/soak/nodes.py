@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import re
 import shutil
+from collections import Counter
 from ipaddress import ip_interface
 
 from ovnloom.sandbox import container, network, pki, settings
@@ -14,7 +15,7 @@ from tests.e2e.cluster import SYSTEM, Cluster
 from tests.e2e.power import start_runtime
 
 IN_KERNEL = "ip -4 route show table all; ip -6 route show table all; ip -4 rule; ip -6 rule; nft --stateless list table inet ovnloom"
-IN_SWITCH = "ovs-vsctl --format=csv --no-headings --columns=name,type,options list Interface"
+IN_SWITCH = "ovs-vsctl --format=csv --data=bare --no-headings --columns=name,type,options list Interface"
 CHOSEN = {  # anew for each Pod, device or chassis
     r"\b[0-9a-f]{8,12}_h\b": "<veth>",
     r"\bovn\d*-[0-9a-f]{6}-\d+": "<tunnel>",
@@ -78,7 +79,8 @@ def state_of(cluster: Cluster) -> set[str]:
         text = cluster.on(node, "sh", "-c", IN_KERNEL) + cluster.in_container(switch, "sh", "-c", IN_SWITCH)
         for pattern, replacement in (CHOSEN | names).items():
             text = re.sub(pattern, replacement, text)
-        lines |= {f"{node}: {line.strip()}" for line in text.splitlines()}
+        counts = Counter(line.strip() for line in text.splitlines())  # all veths look alike
+        lines |= {f"{node}: {count} x {line}" for line, count in counts.items()}
     return lines
 
 
