@@ -452,8 +452,24 @@ def _bound_namespaces(subnet: Subnet) -> Iterable[str]:
 
 def _until_annotated(old: Subnet | None, new: Subnet) -> Subnet:
     """Returns *old* if *new* has lost what the controller wrote, as by ``kubectl replace``. The controller is about to write it again."""
-    lacks_annotation = APPLIED_CIDR not in new.metadata.annotations and not new.metadata.deletion_timestamp
-    return old if lacks_annotation and old and APPLIED_CIDR in old.metadata.annotations else new.normalized()
+    if old is None or APPLIED_CIDR not in old.metadata.annotations:
+        return new.normalized()
+    if APPLIED_CIDR not in new.metadata.annotations and not new.metadata.deletion_timestamp:
+        return old
+    return _with_emptied_fields(old, new).normalized()
+
+
+def _with_emptied_fields(old: Subnet, new: Subnet) -> Subnet:
+    """Returns *new* with the former values of the fields that its author has emptied, and the controller will fill in."""
+    names = ["provider"]
+    if in_ovn(new.spec.provider):
+        names.append("vpc")
+    if old.spec.gateway_type == "distributed":
+        names.append("gateway_type")
+    if old.current_blocks == new.current_blocks:
+        names += ["gateway", "protocol"]
+    former = {name: getattr(old.spec, name) for name in names if not getattr(new.spec, name)}
+    return msgspec.structs.replace(new, spec=msgspec.structs.replace(new.spec, **former))
 
 
 PODS = Kind("", "v1", "pods", "Pod", Pod)

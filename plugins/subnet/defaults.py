@@ -5,12 +5,14 @@ from __future__ import annotations
 from collections.abc import Iterable, Mapping
 
 import msgspec
+from msgspec.structs import replace
 
 from ovnloom.plugins.subnet import model
 from ovnloom.sdk import SUBNETS, Finalizer, Subnet, key_of, net
 from ovnloom.sdk.names import APPLIED_CIDR, DEFAULTS
 
 CONSTANT = ("provider", "vpc", "gatewayType")  # the other defaults follow the block, so the annotation DEFAULTS says which are ours
+REFILLED = "ovnloom.io/refilled"  # an annotation that only the controller's cache has: the fields that ``with_dropped`` has filled in
 
 
 class _Record(msgspec.Struct, rename="camel", omit_defaults=True):
@@ -22,7 +24,8 @@ class _Record(msgspec.Struct, rename="camel", omit_defaults=True):
 def to_write(subnet: Subnet, default_vpc: str, *, is_applied: bool) -> tuple[Mapping[str, object], str | None]:
     """Returns the fields to write, and the annotation ``DEFAULTS`` to write with them. *subnet* is normalized."""
     values, recorded = model.fields_with_defaults(subnet), _recorded(subnet)
-    missing = _missing(subnet, default_vpc)
+    refilled = subnet.metadata.annotations.get(REFILLED, "").split()
+    missing = _missing(subnet, default_vpc) | {field: value for field, value in values.items() if field in refilled}
     ours = {field: values[field] for field, value in recorded.items() if values[field] == _normalized(subnet, field, value)}
     writes = {field: value for field, value in ours.items() if value != recorded[field]}
     if is_applied and _was_replaced(subnet):  # ``with_dropped`` may have filled them in
@@ -52,13 +55,18 @@ def _gateway_in(block: net.Network, known: Iterable[str]) -> str:
 
 
 def with_dropped(subnet: Subnet, default_vpc: str) -> Subnet:
-    """Returns *subnet* with the defaults that ``kubectl replace`` has just dropped, so that no plugin renders it without them."""
-    if not _was_replaced(subnet):
-        return subnet
+    """Returns *subnet* with the defaults that its author has just dropped or emptied, so that no plugin renders it without them."""
     try:
-        return model.with_fields(subnet, _missing(subnet, default_vpc))
+        missing = _missing(subnet, default_vpc)
     except ValueError:  # ``validate`` says what is wrong
         return subnet
+    if not missing:
+        return subnet
+    refilled = model.with_fields(subnet, missing)
+    if _was_replaced(subnet):
+        return refilled
+    annotations = {**subnet.metadata.annotations, REFILLED: " ".join(missing)}
+    return replace(refilled, metadata=replace(subnet.metadata, annotations=annotations))
 
 
 def _was_replaced(subnet: Subnet) -> bool:

@@ -31,6 +31,7 @@ def apply_again(scenario: Scenario) -> Iterator[str]:
         "server-side apply": partial(cluster.apply, server_side=True),
         "apply": cluster.apply,
         "replace": cluster.replace,
+        "apply with empty strings": partial(_apply_with_empty_strings, cluster),
     }
     for way, write in ways.items():
         for manifest in scenario.example:
@@ -39,6 +40,15 @@ def apply_again(scenario: Scenario) -> Iterator[str]:
                 faults = list(_effects(scenario, cluster, partial(write, manifest)))
                 faults += [f"the controller writes {row}" for row in written_rows[:MOST_SHOWN]]
                 yield from (f"{way} of the unchanged {identity(manifest)}: {fault}" for fault in faults)
+
+
+def _apply_with_empty_strings(cluster: Cluster, manifest: Manifest) -> Manifest:
+    """Empties the fields that the controller has filled in, as a template does that renders unset values."""
+    if manifest["kind"] in NEVER_REPLACED or "spec" not in manifest:
+        return cluster.apply(manifest)
+    stored = _at(cluster.get(manifest) or {}, ("spec",))
+    empty = {field: "" for field, value in stored.items() if isinstance(value, str)}
+    return cluster.apply({**manifest, "spec": empty | manifest["spec"]})
 
 
 def _row_name(row: ReplicaRow | None) -> str:

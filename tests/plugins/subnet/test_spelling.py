@@ -60,6 +60,16 @@ def test_the_fields_of_the_author_stay() -> None:
     assert cluster.rows("Logical_Router_Port")["ovn-cluster-web"]["networks"] == {"10.20.0.1/24", "fd00:20::1/64"}
 
 
+def test_emptied_fields_are_written_again() -> None:
+    """The law "apply again" shows that no row changes meanwhile."""
+    cluster = default_cluster()
+    cluster.apply(subnet(cidrBlock="10.20.0.0/24"))
+    before = cluster.get(SUBNETS, "web")
+    cluster.apply(subnet(cidrBlock="10.20.0.0/24", gateway="", gatewayType="", protocol="", provider="", vpc=""))
+    after = cluster.get(SUBNETS, "web")
+    assert (after.spec, after.metadata.annotations) == (before.spec, before.metadata.annotations)
+
+
 def test_the_defaults_of_the_controller_follow_the_block() -> None:
     cluster = default_cluster()
     cluster.apply(subnet(cidrBlock="10.20.0.0/24"))
