@@ -2,7 +2,10 @@
 
 from __future__ import annotations
 
+import asyncio
+
 from ovnloom.plugins.underlay.uplink.uplinks import Uplinks
+from ovnloom.sdk import NODES
 from ovnloom.sdk.drivers import DriverContext, NodeDriver, Wanted
 from ovnloom.sdk.node import Uplink
 
@@ -12,7 +15,8 @@ class UplinkDriver(NodeDriver):
 
     def __init__(self, context: DriverContext) -> None:
         super().__init__(context)
-        self.uplinks = Uplinks(context.switch, context.run_folder / "uplinks", context.probe_api)
+        self._moved: asyncio.Queue[str] = asyncio.Queue()
+        self.uplinks = Uplinks(context.switch, context.run_folder / "uplinks", context.probe_api, on_moved=self._moved.put_nowait)
         context.workers.uplinks = self.uplinks.reports
         self.uplinks.changes.listen(context.workers.uplinks_changed)
 
@@ -21,4 +25,14 @@ class UplinkDriver(NodeDriver):
             self.uplinks.want(wanted.of(Uplink))
 
     async def run(self) -> None:
-        await self.uplinks.run()
+        async with asyncio.TaskGroup() as tasks:
+            tasks.create_task(self._tell_of_moves())
+            await self.uplinks.run()
+
+    async def _tell_of_moves(self) -> None:
+        workers = self.context.workers
+        while True:
+            nic = await self._moved.get()
+            node = await workers.wait_for(NODES, lambda view: view.get(NODES, workers.node))
+            message = f"the addresses of {nic} have moved to a bridge, which ends the connections that the node masqueraded to them"
+            workers.warn(NODES, node, message, "AddressesMoved")

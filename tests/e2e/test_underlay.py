@@ -45,6 +45,8 @@ def test_a_pod_in_the_network_of_the_nodes(cluster: Cluster, namespace: str, on_
     cluster.wait("jsonpath={.status.ready}=true", f"provider-network/{NETWORK}")
     bridge = f"br-{NETWORK}"
     assert addresses(cluster, node, bridge) >= had and not addresses(cluster, node, "eth0")
+    told = f"--field-selector=involvedObject.name={node},reason=AddressesMoved"
+    cluster.eventually(lambda: bool(cluster.all("events", "default", told)), "an Event that the addresses have moved")
 
     block = ipaddress.IPv4Network(min(had), strict=False)
     spec = {"gateway": str(block[-2]), "vlan": VLAN, "disableGatewayCheck": True}

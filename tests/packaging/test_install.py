@@ -277,6 +277,11 @@ def test_helm_says_what_hairpins_from_the_vip_cost(installed: Cluster) -> None:
     assert "may lose the first reply" in installed.helm("upgrade", "ovnloom", str(CHART), "--dry-run=server", plugins)
 
 
+@pytest.mark.parametrize(("datapath", "words"), [("system", "may need a retry"), ("netdev", "may be reset")])
+def test_helm_says_what_a_new_switch_costs(installed: Cluster, datapath: str, words: str) -> None:
+    assert words in installed.helm("upgrade", "ovnloom", str(CHART), "--dry-run=server", f"--set=networking.DATAPATH_TYPE={datapath}")
+
+
 def test_helm_says_when_users_are_trusted(installed: Cluster) -> None:
     """As in a cluster that is taken over from Kube-OVN: its default Subnet is there, and nobody has said anything else."""
 

@@ -44,11 +44,20 @@ class _Retry(NamedTuple):
 
 
 class Uplinks:
-    """*folder* holds the notes. *probe_api* and *on_step* go to ``Takeover``. ``reports`` is by network; ``changes`` signals updates."""
+    """*folder* holds the notes. *probe_api* and *on_step* go to ``Takeover``. ``reports`` is by network; ``changes`` signals updates.
+
+    *on_moved* gets the name of each device whose addresses have moved to a bridge.
+    """
 
     def __init__(
-        self, switch: Switch, folder: Path, probe_api: Callable[[], Awaitable[object]], on_step: Callable[[str], None] = lambda step: None
+        self,
+        switch: Switch,
+        folder: Path,
+        probe_api: Callable[[], Awaitable[object]],
+        on_step: Callable[[str], None] = lambda step: None,
+        on_moved: Callable[[str], None] = lambda nic: None,
     ) -> None:
+        self._on_moved = on_moved
         self.reports: dict[str, UplinkReport] = {}
         self.changes = Signal()
         self._switch, self._folder, self._notes, self._watch = switch, folder, TakeoverNotes(folder), Watch()
@@ -284,6 +293,9 @@ class Uplinks:
             if give_back.is_ending(self._folder):
                 raise vswitchd.SwitchAway("the Pod ovs-ovn of this node is ending")
             note = self._taken[uplink.network] = await self._takeover.take(uplink, nic)
+            for one in (note, *note.vlan_notes):
+                if one.configuration.has_address:
+                    self._on_moved(one.nic)
             self._dirty.set()  # the next pass looks at its carrier
             return self._report(uplink.network, self._ready_report(note))
         except Unreachable as reason:
