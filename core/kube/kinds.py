@@ -450,13 +450,23 @@ def _bound_namespaces(subnet: Subnet) -> Iterable[str]:
         yield "*"
 
 
-def _until_annotated(old: Subnet | None, new: Subnet) -> Subnet:
-    """Returns *old* if *new* has lost what the controller wrote, as by ``kubectl replace``. The controller is about to write it again."""
+def _as_nodes_read(old: Subnet | None, new: Subnet) -> Subnet:
+    """Returns *new* without blocks that the controller has refused, and with what it is about to write again, as after ``replace``."""
+    if _was_never_accepted(new):
+        return new.as_applied("", "", new.spec.vpc, "")
     if old is None or APPLIED_CIDR not in old.metadata.annotations:
         return new.normalized()
     if APPLIED_CIDR not in new.metadata.annotations and not new.metadata.deletion_timestamp:
         return old
     return _with_emptied_fields(old, new).normalized()
+
+
+def _was_never_accepted(subnet: Subnet) -> bool:
+    """Goes by the status, in which each accepted Subnet counts its addresses. A copy or a restored Subnet has the annotations too."""
+    status = msgspec.json.decode(subnet.status) or {}
+    if "v4availableIPs" in status:
+        return False
+    return any((one.get("type"), one.get("status")) == ("Validated", "False") for one in status.get("conditions") or ())
 
 
 def _with_emptied_fields(old: Subnet, new: Subnet) -> Subnet:
@@ -506,7 +516,7 @@ SUBNETS = Kind(
     invalid_reason="ValidateLogicalSwitchFailed",
     revise=lambda _, subnet: subnet.normalized(),
 )
-SUBNETS_ON_NODES = replace(SUBNETS, revise=_until_annotated)
+SUBNETS_ON_NODES = replace(SUBNETS, revise=_as_nodes_read)
 # To read Vpcs through a view. The plugin of the routers watches them, with all their fields.
 VPCS = Kind("kubeovn.io", "v1", "vpcs", "Vpc", Vpc, namespaced=False, indexes={"namespace": lambda vpc: vpc.spec.namespaces})
 NETWORK_ATTACHMENT_DEFINITIONS = Kind(

@@ -7,7 +7,8 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Iterator
 
-from ovnloom.sdk import NODES, SUBNETS, ClusterConfig, MapEntries, Node, View, net
+from ovnloom.sdk import NODES, SUBNETS, ClusterConfig, MapEntries, Node, Subnet, View, net
+from ovnloom.sdk.names import in_ovn
 from ovnloom.sdk.node import NODE_LINK, HostState, NftRule, NftSet
 from ovnloom.sdk.service_ranges import outside_note, service_ranges
 
@@ -24,6 +25,19 @@ def notes(node: Node, view: View, cluster: ClusterConfig) -> Iterator[MapEntries
                 "OverlapsServices",
             )
             yield outside_note(services, cluster)
+
+
+def warn_of_overlap(subnet: Subnet, view: View, cluster: ClusterConfig) -> None:
+    """Warns if a Service can take the address of a Pod in *subnet*."""
+    if not in_ovn(subnet.spec.provider) or subnet.spec.vpc not in ("", cluster.router):
+        return
+    for services in service_ranges(view, cluster):
+        if any(map(services.overlaps, subnet.current_blocks)):
+            view.warn(
+                f"spec.cidrBlock: overlaps the addresses of Services, {services}, so a Service may get a Pod's address and "
+                "its traffic; choose another block",
+                "OverlapsServices",
+            )
 
 
 def drop_untranslated(version: int, outside_blocks: Iterable[str], view: View, cluster: ClusterConfig) -> Iterator[HostState]:

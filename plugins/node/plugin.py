@@ -72,6 +72,8 @@ class NodePlugin(Plugin):
             yield from rows.address_sets()
             for block in self.config.outside_blocks:
                 yield outside_note(net.network(block), self.cluster)
+        if isinstance(obj, Subnet):
+            cluster_ips.warn_of_overlap(obj, view, self.cluster)
         if isinstance(obj, Subnet) and obj.metadata.name == self.cluster.node_switch and obj.spec.cidr_block:
             yield from rows.return_policies(obj, self.cluster.router, RETURN_PRIORITY, EGRESS_PRIORITY, self.config.node_ports)
             yield from local_dns.router_policies(self.config.local_dns, self.cluster.router)

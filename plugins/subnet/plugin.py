@@ -464,7 +464,7 @@ class SubnetPlugin(Plugin):
         """
         with_switch((lease.subnet,), lease.provider, view)  # another plugin may have chosen it
         for message in ignored_changes(pod, lease):
-            if not restored.is_unpublished(lease, view):
+            if not restored.is_unpublished(pod, lease, view):
                 view.warn(message, INVALID_NETWORK)
         in_default_subnet = lease.subnet == self.cluster.default_subnet and lease.provider == DEFAULT_PROVIDER
         if in_default_subnet and (message := why_in_wrong_vpc(pod, subnet, view)):

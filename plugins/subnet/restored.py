@@ -39,8 +39,10 @@ def was_assigned(pod: Pod, key: str) -> bool:
     return bool(recorded_providers(annotations)) and f'"{key}"' not in annotations.get(LAST_APPLIED, "")
 
 
-def is_unpublished(lease: AddressLease, view: View) -> bool:
-    """Returns whether the Pod of *lease* has not been told of it yet."""
+def is_unpublished(pod: Pod, lease: AddressLease, view: View) -> bool:
+    """Returns whether *pod* may not have been told of *lease* yet. Its IP object can be written before its annotations."""
+    if pod.status.phase == "Pending":
+        return True
     ip = view.get(IPS, lease.port)
     return ip is None or ip.metadata.annotations.get(OWNER_UID, lease.uid) != lease.uid
 
