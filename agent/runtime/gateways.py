@@ -13,7 +13,7 @@ from dataclasses import replace
 import structlog
 
 from ovnloom.agent.pods import veth
-from ovnloom.agent.pods.attachment import POD_INTERFACE, PublishedAttachment
+from ovnloom.agent.pods.attachment import ADDRESSES, POD_INTERFACE, PublishedAttachment
 from ovnloom.agent.pods.request import INTERFACE, CniError
 from ovnloom.core.desired.host import Route
 from ovnloom.sdk.internal.kernel import netns
@@ -69,7 +69,8 @@ class Gateways:
             self._unmarked.pop(port, None)
             return
         try:
-            changed = attachment.has_address and self._current_gateways(port, attachment) != self._wanted_gateways(port, attachment)
+            has_port = attachment.has_address and not self._is_of_predecessor(port, attachment)
+            changed = has_port and self._current_gateways(port, attachment) != self._wanted_gateways(port, attachment)
         except CniError:  # somebody has broken the annotations; the controller restores them
             return
         if changed:
@@ -81,6 +82,13 @@ class Gateways:
         """Waits for the changes of routes that have begun."""
         if self._changes:
             await asyncio.wait(set(self._changes))
+
+    def _is_of_predecessor(self, port: str, attachment: PublishedAttachment) -> bool:
+        """Says whether *port* has other addresses: it still belongs to an earlier pod of that name, as in a StatefulSet."""
+        interface = self._switch.interfaces.get(port)
+        given = interface.external_ids.get(ADDRESSES, "") if interface else ""
+        published = {address.partition("/")[0] for address in attachment.addresses}
+        return bool(given) and published.isdisjoint(given.split(","))
 
     def _current_gateways(self, port: str, attachment: PublishedAttachment) -> dict[int, str]:
         interface = self._switch.interfaces.get(port)

@@ -330,6 +330,15 @@ async def test_a_pod_that_runs_follows_to_another_gateway(a_node: Node, netns: s
         await eventually(lambda: ways_out() == {"10.16.0.77", "fd00:10:16::9"}, "what somebody in the pod has chosen stays")
 
 
+async def test_a_pod_does_not_get_the_gateway_of_its_successor(bed: Bed, netns: str) -> None:
+    """As in a StatefulSet whose Subnet is renumbered: the next pod has its addresses before this one's port is gone."""
+    bed.pod()
+    await bed.add(netns)
+    bed.pod(uid="u2", ip_address="10.16.0.201,fd00:10:16::201", default_gateway="10.16.0.9,fd00:10:16::9")
+    await bed.agent.gateways.applied()
+    assert "default via 10.16.0.1 " in sh("ip", "-n", Path(netns).name, "route")
+
+
 async def test_a_plugin_that_raises_in_attach_keeps_its_pod_alone_from_starting(bed: Bed, netns: str) -> None:
     class Routing(Plugin):
         name = "routing"
