@@ -8,6 +8,7 @@ from __future__ import annotations
 import contextlib
 import json
 from collections.abc import Iterator
+from functools import partial
 from pathlib import Path
 
 from ovnloom.cli.kubectl_ko import database
@@ -17,6 +18,7 @@ from ovnloom.cli.migrate import adjustments, northbound, objects, state
 from ovnloom.cli.migrate.chart import RELEASE_NAME, RELEASE_NAMESPACE, Chart
 from ovnloom.cli.migrate.gateways import replace_gateways
 from ovnloom.cli.migrate.objects import AGENT, CONTROLLER, CRD, SWITCH, Json
+from ovnloom.cli.migrate.requests import give_requests
 from ovnloom.cli.migrate.state import SWITCH_APP, Saved
 from ovnloom.cli.migrate.steps import Steps
 from ovnloom.core.kube.kinds import VPCS
@@ -96,11 +98,13 @@ def _take_switch(steps: Steps, node: str) -> None:
     objects.delete(cluster, [pod for pod in steps.parked(node) if steps.is_target(pod)])
     steps.park_switch(node)
     if parked := steps.parked(node):
-        steps.wait(
-            lambda: any(_has_switch(cluster, pod) for pod in cluster.pods(f"app={SWITCH_APP}", node)), f"{SWITCH} to start on {node}"
-        )
+        new_pods = partial(cluster.pods, f"app={SWITCH_APP}", node)
+        steps.wait(new_pods, f"{SWITCH} to start on {node}")
+        give_requests(steps, node)
+        steps.wait(lambda: any(_has_switch(cluster, pod) for pod in new_pods()), f"{SWITCH} to take over the switch of {node}")
         objects.delete(cluster, parked)
     steps.replace_pod(node, SWITCH_APP)
+    give_requests(steps, node)  # on a full node they fit only now
 
 
 def _has_switch(cluster: Cluster, pod: Pod) -> bool:

@@ -23,7 +23,7 @@ from ovnloom.sandbox.guest_disk import GuestDisk, build_disk
 from ovnloom.sandbox.paths import default_cache
 from ovnloom.sandbox.plan import GATEWAY, OUTSIDE, Options, in_vlan, make_plan, management
 from ovnloom.sandbox.progress import Board
-from tests.e2e.cluster import TOOLS, Cluster, namespace_spec, pod_spec, subnet_spec
+from tests.e2e.cluster import SYSTEM, TOOLS, Cluster, namespace_spec, pod_spec, subnet_spec
 from tests.e2e.test_outages import custom
 from tests.plugins.acl.words import network_policy
 from tests.upgrade.kube_ovn import MACHINE_NIC, PROVIDER, install_kube_ovn
@@ -119,6 +119,8 @@ def test_the_takeover_of_the_node_loses_nothing(cluster: Cluster) -> None:
     traffic = traffic_of(cluster)
     with traffic.running():
         start(cluster, "--stop-after=node2")
+    [switch] = cluster.all("pod", SYSTEM, "--selector=app=ovs", "--field-selector=spec.nodeName=node2")
+    assert switch["spec"]["containers"][0]["resources"]["requests"]["cpu"] == "200m", "our ovn-central does not run yet"
     assert not traffic.lost_pings()
 
 
