@@ -95,11 +95,14 @@ def patch_pods(cluster: Cluster, daemon_set: str, spec: Json) -> None:
 
 
 def spare_machines(cluster: Cluster) -> None:
-    """Kube-OVN's probes and its pinger would take all of an emulated processor, and its agent waits only a second for the switch."""
+    """Kube-OVN's probes, pinger and controller would saturate an emulated processor. Its agent waits only a second for the switch."""
     for daemon_set, container in (("ovs-ovn", "openvswitch"), ("kube-ovn-cni", "cni-server")):
         probes = {"livenessProbe": None, "readinessProbe": {"periodSeconds": 30}}
         patch_pods(cluster, daemon_set, {"containers": [{"name": container, **probes}]})
-    patch_pods(cluster, "kube-ovn-pinger", {"nodeSelector": {"kube-ovn/role": "master"}})
+    on_masters = {"nodeSelector": {"kube-ovn/role": "master"}}
+    patch_pods(cluster, "kube-ovn-pinger", on_masters)
+    patch = json.dumps({"spec": {"template": {"spec": on_masters}}})
+    cluster.kubectl("-n", SYSTEM, "patch", "deployment", "kube-ovn-controller", "-p", patch)
 
 
 def allow_userspace_datapath(cluster: Cluster) -> None:
