@@ -134,7 +134,7 @@ class Agent:
         self.caches: dict[str, Cache[Any]] = {NODES.resource: self.nodes, SUBNETS.resource: self.subnets, PODS.resource: self.pods}
         self.caches |= {name: Cache(kind, self._object_changed) for name, kind in self._plugin_kinds.kinds.items()}
         self.switch = Switch(options.ovs_socket)
-        self.ovn_flows = OvnFlows(self.switch, Path(options.ovn_dir))
+        self.ovn_flows = OvnFlows(self.switch, Path(options.ovn_dir), self._warn_of_node)
         self.pod_states = PodStates(
             lambda: self._plugins,
             self.switch,
@@ -316,8 +316,11 @@ class Agent:
         self.events.warn(PODS, attachment.pod, "GatewayNotChanged", message)
 
     def _worker_failed(self, failure: Failure) -> None:
+        self._warn_of_node(failure.reason, failure.message)
+
+    def _warn_of_node(self, reason: str, message: str) -> None:
         if node := self.nodes.get("", self._options.node_name):
-            self.events.warn(NODES, node, failure.reason, failure.message)
+            self.events.warn(NODES, node, reason, message)
 
     def _routes(self, attachment: PublishedAttachment, interface: str) -> tuple[Route, ...]:
         """Routes that plugins give *attachment*. Raises ``CniError`` with the name of the first that fails."""

@@ -56,7 +56,9 @@ def return_paths(subnets: Iterable[Subnet], view: View, cluster: ClusterConfig) 
         if subnet.reached_by_nodes(cluster.router) and (join := view.applied_subnet(cluster.node_switch)):
             yield unmarked(join, DIRECT)  # with the kernel's datapath, a reply that the node forwards to another pod would keep it
             yield MapEntries(_switch(cluster.node_switch), "external_ids", {_WANTED: "true"})
-            yield from marked_replies(subnet, f"pkt.mark == {_FROM_NODE}", DIRECT, view)
+            label, *others = marked_replies(subnet, f"pkt.mark == {_FROM_NODE}", DIRECT, view)
+            yield from (label, *others)
+            _warn_of_unlabelled_connections(subnet, label, view)
             yield _policy(cluster.router, _TO_NODE, f"pkt.mark == {DIRECT}", {"action": "jump", "jump_chain": _NODE_CHAIN})
         elif subnet.on_router and not subnet.routed_by_vpc:
             yield from _through_vlan(subnet, view, subnet.spec.vpc or cluster.router)
@@ -91,6 +93,18 @@ def marked_requests(nodes: Subnet, port: str, pods: str, view: View, *, address_
     sets = f"${pods}_v" if address_sets else f"${pods}_ip"
     if _WANTED in view.map_entries(_switch(nodes.metadata.name), "external_ids"):
         yield _towards_router(nodes, f'inport == "{port}" && (ip4.dst == {sets}4 || ip6.dst == {sets}6)', _FROM_NODE, view)
+
+
+def _warn_of_unlabelled_connections(subnet: Subnet, label: Row, view: View) -> None:
+    """Emits an Event when the ACL *label* is new to a Subnet with running Pods. It labels only connections that begin after it."""
+    name = subnet.metadata.name
+    if view.row_uuid(label.key) or not view.row_uuid(_switch(name)) or not view.addresses_in_use(name):
+        return
+    message = (
+        "has its first egress path other than the Pod's node. Open connections that came in through a node, as to a NodePort, "
+        "break if their Pod uses that path; reconnect them"
+    )
+    view.warn(message, "FirstEgressPath", about=key_of(SUBNETS, subnet))
 
 
 def _through_vlan(subnet: Subnet, view: View, router: str) -> Iterator[Row]:

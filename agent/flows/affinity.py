@@ -14,8 +14,9 @@ Before a new connection is balanced, the first of these that is a backend of its
 from __future__ import annotations
 
 import asyncio
+import ipaddress
 import socket
-from collections import defaultdict
+from collections import Counter, defaultdict
 from collections.abc import Callable, Collection, Iterator
 from functools import partial
 from hashlib import blake2b
@@ -70,6 +71,14 @@ class Vip(NamedTuple):
     def match(self) -> Match:
         return {"eth_type": self.ethertype, self.family.destination: self.address}
 
+    @property
+    def cookie(self) -> int:
+        """That of the flows which the switch learns for it."""
+        return _cookie(openflow.encoded_match(self.match))
+
+    def __str__(self) -> str:
+        return str(ipaddress.IPv4Address(self.address) if self.ethertype == 0x0800 else ipaddress.IPv6Address(self.address))
+
 
 class Backend(NamedTuple):
     """*protocol* and the ports are 0 if the VIP is a whole address. *timeout* is in seconds."""
@@ -121,7 +130,7 @@ def _remember(backend: Backend) -> Flow:
     vip = backend.vip
     family = vip.family
     learn = partial(openflow.learn_fields, copied=(ovn.DATAPATH, family.source), limit=MOST_LEARNED)
-    cookie = _cookie(openflow.encoded_match(vip.match))
+    cookie = vip.cookie
     chosen = {family.backend: backend.address}
 
     at_address = Flow(cookie, 2, vip.match, table=_BY_ADDRESS)
@@ -191,9 +200,9 @@ class _Writer:
     No restart moves a client: flows that are right stay as they are, and those that a new ovn-controller deletes are written again.
     """
 
-    def __init__(self, pipeline: Pipeline, send: Send, changed: Callable[[], None]) -> None:
+    def __init__(self, pipeline: Pipeline, send: Send, changed: Callable[[], None], warn: Callable[[str], None]) -> None:
         self.echoes = 0  # that the switch has answered
-        self._pipeline, self._send, self._changed = pipeline, send, changed
+        self._pipeline, self._send, self._changed, self._warn = pipeline, send, changed, warn
         self._by_flow: dict[bytes, Backend] = {}  # of OVN's flows; each switch and router has its own
         self._flow_counts = defaultdict[Vip, dict[Backend, int]](dict)
         self._changed_vips: set[Vip] = set()
@@ -203,6 +212,8 @@ class _Writer:
         self._has_lost_flows = False
         self._learned: dict[bytes, Update] = {}  # a copy of the switch's memory
         self._forgotten: set[bytes] = set()  # of these, what has been deleted before its time
+        self._learned_counts = Counter[tuple[int, int]]()  # by table and cookie, as the switch limits them
+        self._full: set[int] = set()  # cookies that have reached the limit since the last warning
 
     def update(self, update: Update) -> None:
         if update.table in _LEARNED_TABLES:
@@ -221,6 +232,7 @@ class _Writer:
         for flow in self._forgotten:
             self._send(FLOW_MOD, self._learned[flow].added_again())
         self._forgotten.clear()
+        self._warn_of_full_memory()
         vips, self._changed_vips = self._changed_vips, set()
         if self._has_lost_flows:
             vips.update(self._wanted)
@@ -238,12 +250,31 @@ class _Writer:
 
     def _learned_flow_changed(self, update: Update) -> None:
         self._forgotten.discard(update.flow)
-        if update.expired:
-            self._learned.pop(update.flow, None)
+        is_known = update.flow in self._learned
+        if update.expired and is_known:
+            self._count_learned(self._learned.pop(update.flow), -1)
         elif update.event != REMOVED:
             self._learned[update.flow] = update._replace(fields=())
-        elif update.flow in self._learned:
+            self._count_learned(update, 0 if is_known else 1)
+        elif is_known:
             self._forgotten.add(update.flow)
+
+    def _count_learned(self, flow: Update, step: int) -> None:
+        key = flow.table, flow.cookie
+        self._learned_counts[key] += step
+        if self._learned_counts[key] >= MOST_LEARNED:
+            self._full.add(flow.cookie)
+        elif not self._learned_counts[key]:
+            del self._learned_counts[key]
+
+    def _warn_of_full_memory(self) -> None:
+        full, self._full = self._full, set()
+        for vip in self._flow_counts if full else ():
+            if vip.cookie in full:
+                self._warn(
+                    f"the node cannot remember more clients of {vip}, which has sessionAffinity: ClientIP. A new endpoint moves some of "
+                    "the further ones; lower timeoutSeconds, or keep session state outside the Pods"
+                )
 
     def _own_flow_changed(self, update: Update) -> None:
         """Notes what an earlier agent has left, and what somebody else deletes."""
@@ -282,10 +313,10 @@ class _Writer:
 
 
 class Affinity:
-    """Follows the load balancers in the bridge, and keeps the flows of their backends."""
+    """Follows the load balancers in the bridge, and keeps the flows of their backends. Calls *warn* when a VIP has too many clients."""
 
-    def __init__(self, switch: Switch) -> None:
-        self._switch = switch
+    def __init__(self, switch: Switch, warn: Callable[[str], None]) -> None:
+        self._switch, self._warn = switch, warn
         self._changes = Signal()
         self._writer: _Writer | None = None  # of the current OpenFlow connection
         self._echo_lock = asyncio.Lock()
@@ -308,7 +339,7 @@ class Affinity:
                 await self._echo()
 
     def _connected(self, pipeline: Pipeline, send: Send) -> _Writer:
-        self._writer = _Writer(pipeline, send, self._changes.changed)
+        self._writer = _Writer(pipeline, send, self._changes.changed, self._warn)
         self._changes.changed()
         return self._writer
 

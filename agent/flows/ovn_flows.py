@@ -3,6 +3,8 @@
 from __future__ import annotations
 
 import asyncio
+from collections.abc import Callable
+from functools import partial
 from itertools import count
 from pathlib import Path
 
@@ -24,13 +26,16 @@ _TURNED_OFF = (
 
 
 class OvnFlows:
-    """With an OVN that is not supported, it removes the agent's flows, and ``warning`` says what is off."""
+    """With an OVN that is not supported, it removes the agent's flows, and ``warning`` says what is off.
 
-    def __init__(self, switch: Switch, ovn_folder: Path) -> None:
+    *warn* takes the reason and the message of an Event of the Node.
+    """
+
+    def __init__(self, switch: Switch, ovn_folder: Path, warn: Callable[[str, str], None]) -> None:
         self._switch = switch
         self.watch = PipelineWatch(database_socket(switch).parent, ovn_folder)
         self.stale_connections = StaleConnections(switch)
-        self.affinity = affinity.Affinity(switch)
+        self.affinity = affinity.Affinity(switch, partial(warn, "AffinityMemoryFull"))
 
     @property
     def warning(self) -> str:

@@ -8,7 +8,7 @@ from collections.abc import Iterable, Iterator
 from ovnloom.plugins.nat import load_balancer
 from ovnloom.plugins.nat.decision import Translation
 from ovnloom.plugins.nat.routing import Routing, routing_of
-from ovnloom.plugins.nat.rules import OvnDnatRule, OvnFip, RouterLBRule, Rule, kind_of
+from ovnloom.plugins.nat.rules import OvnDnatRule, OvnFip
 from ovnloom.sdk import ClusterConfig, Contribution, SetElement, Tombstone, View
 from ovnloom.sdk.translated import ExternalPort, Guard, external_ports
 
@@ -59,29 +59,6 @@ def of_rule(translation: Translation, view: View, cluster: ClusterConfig) -> Ite
             yield from guard.always(internal_ip)
         else:
             yield from (SetElement(port.not_routed(family).key, "addresses", internal_ip) for port in guard.ports if port.subnet == subnet)
-
-
-def warnings(rule: Rule, view: View) -> Iterator[str]:
-    """Tells the author of an edit what happens to the rule's former target."""
-    stored = view.get(kind_of(rule), rule.metadata.name)
-    if stored is None or _targets(stored) <= _targets(rule):
-        return
-    yield "spec: connections to the former target end, and a client notices that only when it sends. A LoadBalancer Service drains them"
-    ports = "any port" if isinstance(rule, OvnFip) else "the forwarded port"
-    yield (
-        f"spec: for up to 17 minutes, the former target does not answer external hosts at its own address on {ports}. "
-        "After that, a UDP stream that it still sends leaves without NAT"
-    )
-    if isinstance(rule, OvnDnatRule) and rule.protocol == "tcp":
-        yield "spec: open connections from Pods of the same Vpc may stay with the former target; reconnect them"
-
-
-def _targets(rule: Rule) -> set[str]:
-    if isinstance(rule, RouterLBRule):
-        return {",".join(sorted(rule.spec.selector)), *rule.spec.endpoints}
-    if isinstance(rule, OvnFip | OvnDnatRule):
-        return {rule.spec.ip_name, rule.spec.v4_ip, rule.spec.v6_ip} - {""}
-    return set()
 
 
 def _routings(

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import replace
 
-from ovnloom.plugins.nat import eips, explain, leaks, load_balancer, node_gateways, pods, policies, rows, statuses
+from ovnloom.plugins.nat import eips, explain, leaks, load_balancer, node_gateways, open_connections, pods, policies, rows, statuses
 from ovnloom.plugins.nat.decision import Translation, decide, is_switched_off, rules_of
 from ovnloom.plugins.nat.limits import forwarded_ports, overriding_fips
 from ovnloom.plugins.nat.model import OVN_EIPS, OvnEip
@@ -136,13 +136,15 @@ class NatPlugin(Plugin):
     @hookimpl
     def admission_warnings(self, obj: Object, view: View) -> Iterable[str]:
         if isinstance(obj, Rule):
-            return leaks.warnings(obj, view)
+            return open_connections.of_change(obj, view, self.cluster)
         return pods.invalid_annotations(obj) if isinstance(obj, Pod) else ()
 
     @hookimpl
     def validate_deletion(self, obj: Object, view: View) -> Iterable[str]:
         if isinstance(obj, OvnEip) and (in_use := statuses.in_use_message(obj, view)):
             yield Warn(f"OvnEip {obj.metadata.name} {in_use}")
+        if isinstance(obj, Rule):
+            yield from map(Warn, open_connections.of_deletion(obj, view, self.cluster))
 
     @hookimpl
     def explain(self, obj: Object, view: View) -> Iterable[str]:

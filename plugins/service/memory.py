@@ -28,7 +28,11 @@ def options(balancer: Balancer, view: View) -> dict[str, str]:
     if cause := _why_not(balancer, view):
         view.warn(f"spec.sessionAffinity: a new endpoint moves some clients, and no timeout does, because {cause}", "ServedInPart")
         return {}
-    return {} if balancer.family else {"affinity_timeout": str(balancer.affinity)}  # OVN has none for templates
+    if balancer.family:  # OVN has no affinity_timeout for templates
+        moved = "a new endpoint moves some of the Pods that use the NodePort of their own node, and no timeout does"
+        view.warn(f"spec.sessionAffinity: with externalTrafficPolicy: Local, {moved}; let them use the ClusterIP", "ServedInPart")
+        return {}
+    return {"affinity_timeout": str(balancer.affinity)}
 
 
 def _why_not(balancer: Balancer, view: View) -> str:

@@ -18,6 +18,7 @@ from ovnloom.plugins.subnet import (
     migrations,
     model,
     mtu,
+    network_status,
     networks,
     node_network,
     renumbering,
@@ -442,6 +443,7 @@ class SubnetPlugin(Plugin):
                 if pod_there.metadata.annotations.get(ALLOCATED) != "true":
                     continue
             yield from self._attachment(pod_there, lease, subnet, view)
+            network_status.warn_of_other_address(pod, lease, subnet, view)
             if subnet.spec.vpc != self.cluster.router and lease.provider == DEFAULT_PROVIDER and any(port.host_port for port in pod.ports):
                 view.warn(f"hostPort: nodes forward no connections into Vpc {subnet.spec.vpc}; use an OvnDnatRule", "ServedInPart")
             tunnel_networks.add(subnet.spec.node_network)

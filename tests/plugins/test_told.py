@@ -138,6 +138,19 @@ def test_a_failed_gateway_node_of_a_subnet() -> None:
     assert "gateway node n1 is not ready; connections" in note(cluster, SUBNETS, "web")
 
 
+def test_the_first_egress_path_of_a_subnet() -> None:
+    cluster, through_router = default_cluster(), {"ovn.kubernetes.io/north_gateway": "10.16.0.9"}
+    cluster.apply(gateways.node(1), gateways.subnet(gatewayNode="n1"), pod("late", annotations={LOGICAL_SWITCH: "web"}))
+    cluster.apply(pod("router", annotations={IP_ADDRESS: "10.16.0.9"}))
+    assert not events(cluster, "FirstEgressPath"), "web had its path before its Pods"
+    cluster.apply(pod("first", annotations=through_router))
+    assert {failure.key.name for failure in cluster.failures if failure.reason == "FirstEgressPath"} == {"ovn-default"}
+    told = events(cluster, "FirstEgressPath")
+    cluster.apply(pod("second", annotations=through_router))
+    assert events(cluster, "FirstEgressPath") == told
+    assert not note(cluster, SUBNETS, "ovn-default") and not cluster.restarted().failures
+
+
 def test_services_behind_submariner() -> None:
     cluster = default_cluster()
     cluster.apply(gateways.node(1), gateways.node(2, **{SUBMARINER_GATEWAY: "true"}), gateways.subnet(gatewayNode="n2"))

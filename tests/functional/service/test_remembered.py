@@ -177,6 +177,24 @@ async def test_after_the_timeout_clients_spread(served: Served) -> None:
     assert await served.ask(DATA) == third
 
 
+async def test_a_node_that_cannot_remember_more_clients_says_so(served: Served, monkeypatch: pytest.MonkeyPatch) -> None:
+    told: list[str] = []
+    monkeypatch.setattr(served.live.bed.agent.events, "warn", lambda kind, obj, reason, message: told.append(f"{reason} {message}"))
+    monkeypatch.setattr(affinity, "MOST_LEARNED", len(CLIENTS))  # half of the clients fit
+    await served.serve("w")
+    everybody, served.clients = served.clients, served.clients[: len(CLIENTS) // 2 - 1]
+    await served.ask(CONTROL)
+    await served.live.settled()
+    assert not told
+
+    served.clients = everybody[: len(CLIENTS)]
+    assert set(await served.ask(CONTROL)) == {"w"}
+    await served.live.settled()
+    assert told and all(
+        message.startswith(f"AffinityMemoryFull the node cannot remember more clients of {CLUSTER_IPS[0]},") for message in told
+    )
+
+
 async def test_each_connection_renews_the_timeout(served: Served) -> None:
     timeout = 6
     path, source, vip = served.clients[0]
@@ -233,7 +251,7 @@ async def test_the_flows_return_after_restarts(served: Served) -> None:
     assert isinstance(pipeline, Pipeline)
     node = live.bed.node
     node.run("ovs-ofctl", "add-flow", f"unix:{node.home}/br-int.mgmt", f"table={AFFINITY_TABLES[0]},cookie=7,priority=0,actions=drop")
-    successor = affinity.Affinity(live.bed.agent.switch)
+    successor = affinity.Affinity(live.bed.agent.switch, pytest.fail)
     running = asyncio.create_task(successor.run(pipeline))
     await asyncio.wait_for(successor._changes.wait_for(lambda: successor._writer), PATIENCE)
     await successor.written()

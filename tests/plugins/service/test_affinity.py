@@ -71,6 +71,13 @@ def test_endpoints_that_differ_by_node_have_only_the_hash(world: FakeCluster) ->
     assert "because nodes have different endpoints" in world.failures[-1].message
 
 
+def test_a_local_node_port_of_the_own_node_has_only_the_hash(world: FakeCluster) -> None:
+    spec = {"type": "NodePort", "externalTrafficPolicy": "Local", "ports": [{"port": 80, "protocol": "TCP", "nodePort": 30080}]}
+    world.apply(service(sessionAffinity="ClientIP", **spec), piece(endpoint("10.16.0.9")))
+    assert remembers(world)
+    assert "Pods that use the NodePort of their own node" in world.failures[-1].message
+
+
 def test_a_rule_remembers_only_without_health_checks(world: FakeCluster) -> None:
     checked = rule(sessionAffinity="ClientIP")
     world.apply(checked)

@@ -17,6 +17,7 @@ from ovnloom.core.kube.attachments import interfaces_of
 from ovnloom.core.kube.names import DEFAULT_NETWORK, NETWORKS, port_of
 from ovnloom.plugins.node.plugin import NodePlugin
 from ovnloom.plugins.node.settings import NodeConfig
+from ovnloom.plugins.subnet.network_status import NETWORK_STATUS
 from ovnloom.plugins.subnet.plugin import SubnetPlugin
 from ovnloom.plugins.vpc.plugin import VpcPlugin
 from ovnloom.sdk import IPS, NETWORK_ATTACHMENT_DEFINITIONS, PODS, STATEFULSETS, SUBNETS, ClusterConfig, Ip, Key, RowKey, Subnet
@@ -338,6 +339,16 @@ def test_the_address_of_a_macvlan_in_a_failover(lan: FakeCluster, sees_ip_object
     if not sees_ip_object:
         lan.caches[IPS.resource].remove(Key(IPS.resource, "", "web.default.lan.default"))
     assert (addresses(lan.restarted()) == before) is sees_ip_object
+
+
+@pytest.mark.parametrize(
+    ("phase", "used", "is_told"), [("Running", "172.20.0.2", False), ("Running", "172.20.0.7", True), ("Pending", "172.20.0.7", False)]
+)
+def test_a_macvlan_with_another_address_than_is_recorded(lan: FakeCluster, phase: str, used: str, is_told: bool) -> None:
+    lan.apply(in_networks("web", "lan"))
+    reported = json.dumps([{"name": "kube-ovn", "ips": [addresses(lan)["eth0"]]}, {"name": "default/lan", "ips": [used]}])
+    lan.apply({**in_networks("web", "lan", **{NETWORK_STATUS: reported}), "status": {"phase": phase}})
+    assert ("uses 172.20.0.7 in Subnet lan, but 172.20.0.2 is recorded" in "".join(messages(lan))) is is_told
 
 
 def test_annotations_alone_keep_no_address(lan: FakeCluster) -> None:
