@@ -49,6 +49,12 @@ class Resize(NamedTuple):
     pod: Pod
     requests: Quantities
 
+    @property
+    def patch(self) -> bytes:
+        """The strategic merge patch for the Pod's subresource ``resize``."""
+        container = {"name": self.pod.spec.containers[0].name, "resources": {"requests": self.requests}}
+        return msgspec.json.encode({"spec": {"containers": [container]}})
+
 
 def lacking_requests(pod: Pod) -> Quantities:
     """Returns the requests that *pod* is still to get. The kubelet would not resize the cgroup of a Pod that does not run yet."""
@@ -143,12 +149,11 @@ async def _follow(client: Client, namespace: str, node: str) -> None:
 
 
 async def _apply(client: Client, resizes: Sequence[Resize]) -> bool:
-    for pod, requests in resizes:
-        container = {"name": pod.spec.containers[0].name, "resources": {"requests": requests}}
-        patch = msgspec.json.encode({"spec": {"containers": [container]}})
+    for resize in resizes:
+        pod, requests = resize
         path = _PODS.path(pod.metadata.namespace, pod.metadata.name, "resize")
         try:
-            await client.request("PATCH", path, body=patch, content_type=STRATEGIC_PATCH)
+            await client.request("PATCH", path, body=resize.patch, content_type=STRATEGIC_PATCH)
         except ApiError as error:
             log.warning("requests.not_set", pod=pod.metadata.name, reason=str(error))
             return False

@@ -5,8 +5,6 @@ Without them the new switch has the smallest share of a busy node's CPU, while K
 
 from __future__ import annotations
 
-import json
-
 import msgspec
 
 from ovnloom.central.late_requests import next_resizes
@@ -22,11 +20,9 @@ def give_requests(steps: Steps, node: str) -> None:
     pods = msgspec.convert(cluster.objects("pods", "--all-namespaces", selector), list[Pod])
     [found] = cluster.objects("node", node)
     allocatable = Amount.of(found["status"].get("allocatable", {}))
-    for pod, requests in next_resizes(cluster.namespace, pods, allocatable):
-        name = pod.metadata.name
-        container = {"name": pod.spec.containers[0].name, "resources": {"requests": requests}}
-        patch = json.dumps({"spec": {"containers": [container]}})
+    for resize in next_resizes(cluster.namespace, pods, allocatable):
+        name = resize.pod.metadata.name
         try:
-            cluster.kubectl("patch", "pod", name, "-n", cluster.namespace, "--subresource=resize", "-p", patch)
+            cluster.kubectl("patch", "pod", name, "-n", cluster.namespace, "--subresource=resize", "-p", resize.patch.decode())
         except CommandError as error:
             steps.say(f"{name} has no CPU and memory requests until ovn-central is replaced: {error}")
