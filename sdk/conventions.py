@@ -34,6 +34,7 @@ from ovnloom.core.ovn.keys import RowKey
 from ovnloom.core.ovn.ops import Op
 from ovnloom.core.plugin_host import loading, plugins
 from ovnloom.sdk import laws, readme
+from ovnloom.sdk.replies import FIRST_EGRESS_PATH
 from ovnloom.sdk.testing import FakeCluster, node, pod
 
 SECTIONS = ("What it does", "Example", "Rows", "Configuration", "Errors")
@@ -180,7 +181,8 @@ def example_gives_the_rows(plugin: Installed) -> Faults:
         return
     cluster = plugin.cluster(*plugin.example)
     for failure in cluster.failures:
-        yield f"the example is not valid: {failure.message}"
+        if failure.reason != FIRST_EGRESS_PATH:
+            yield f"the example is not valid: {failure.message}"
     yield from _listed_row_faults(cluster, plugin.name, listed)
     unlisted = _owned_tables(cluster, plugin.name) - {row.table for row in listed}
     if unlisted:

@@ -22,12 +22,13 @@ from ovnloom.core.ovn.keys import RowKey, Value
 from ovnloom.core.reading.view import View
 from ovnloom.sdk.internal.ovn.reserved import reserve_priority
 
-__all__ = ["BY_GATEWAY_POD", "DIRECT", "marked_replies", "marked_requests", "return_paths", "unmarked"]
+__all__ = ["BY_GATEWAY_POD", "DIRECT", "FIRST_EGRESS_PATH", "marked_replies", "marked_requests", "return_paths", "unmarked"]
 
 # Values of ``pkt.mark``; the last two are labels of connections, too. Nodes may see them: the bits are none of kube-proxy's or portmap's.
 _FROM_NODE = 0x10  # a request that a node has sent or forwarded to one of its own pods
 DIRECT = 0x20  # a reply to what came from the pod's node, or from its VLAN
 BY_GATEWAY_POD = 0x40  # a reply to what a pod has translated
+FIRST_EGRESS_PATH = "FirstEgressPath"  # the reason of an Event about open connections; no object is wrong
 _VOID = 1  # a label that replaces another one; OVN takes 0 for none
 
 _TO_NODE = reserve_priority("Logical_Router_Policy", 31300, "replies to connections that came in through the pod's node")
@@ -47,7 +48,8 @@ def return_paths(subnets: Iterable[Subnet], view: View, cluster: ClusterConfig) 
     """Rows by which pods of *subnets* answer through their node what came through it, such as a NodePort or a ``hostPort``. On a VLAN with
     ``u2oInterconnection`` they answer through its gateway what came from there.
 
-    Return them beside router policies that match by source. Subnets that need none are skipped.
+    Return them beside router policies that match by source. Subnets that need none are skipped. One with running Pods gets an Event
+    ``FIRST_EGRESS_PATH`` when these rows are new.
     """
     for name in dict.fromkeys(subnet.metadata.name for subnet in subnets):
         subnet = view.applied_subnet(name)
@@ -104,7 +106,7 @@ def _warn_of_unlabelled_connections(subnet: Subnet, label: Row, view: View) -> N
         "has its first egress path other than the Pod's node. Open connections that came in through a node, as to a NodePort, "
         "break if their Pod uses that path; reconnect them"
     )
-    view.warn(message, "FirstEgressPath", about=key_of(SUBNETS, subnet))
+    view.warn(message, FIRST_EGRESS_PATH, about=key_of(SUBNETS, subnet))
 
 
 def _through_vlan(subnet: Subnet, view: View, router: str) -> Iterator[Row]:

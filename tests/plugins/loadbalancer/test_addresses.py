@@ -12,6 +12,7 @@ from ovnloom.plugins.loadbalancer.settings import LoadBalancerConfig
 from ovnloom.sdk import SUBNETS, ClusterConfig
 from ovnloom.sdk.names import ALLOWED_NAMESPACES, ASSIGNED_IPS, EXTERNAL_SUBNET, LOAD_BALANCER_IPS
 from ovnloom.sdk.testing import pod
+from tests.plugins.events import complaints
 from tests.plugins.loadbalancer.words import CHOSEN, DUAL, FIRST, FIRST6, balanced, connected, ingress, on_router, records, told
 from tests.plugins.service.words import members, vips
 from tests.plugins.vpc.objects import manifest, physical
@@ -43,7 +44,7 @@ def with_ingress(service: dict[str, Any], address: str) -> dict[str, Any]:
 def test_ways_to_ask(service: dict[str, Any], address: str) -> None:
     cluster = connected(service)
     assert (ingress(cluster), records(cluster), on_router(cluster)) == ([address], [address], {f"{address}:80": "10.16.0.2:8080"})
-    assert not cluster.failures
+    assert not complaints(cluster)
 
 
 def test_the_subnet_of_a_provider() -> None:

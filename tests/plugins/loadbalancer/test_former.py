@@ -12,6 +12,7 @@ from ovnloom.plugins.loadbalancer.model import SERVICES
 from ovnloom.sdk import IPS, PODS
 from ovnloom.sdk.names import EXTERNAL_SUBNET, IP_ADDRESS, external_lease_name
 from ovnloom.sdk.testing import FakeCluster, counts, pod
+from tests.plugins.events import complaints
 from tests.plugins.loadbalancer.test_serving import FAR, traced
 from tests.plugins.loadbalancer.words import DUAL, FIRST, FIRST6, balanced, connected, ingress, on_router, told
 from tests.plugins.service.words import endpoint, piece
@@ -37,7 +38,7 @@ def test_a_former_endpoint_stays_until_its_pod_ends(cluster: FakeCluster) -> Non
     assert f"no longer endpoints, but their external connections go on: {OLD}:8080" in cluster.ask("explain", SERVICES, "web", "default")
     cluster.delete(PODS, "web", "default")
     assert on_router(cluster) == ONLY_NEW
-    assert not cluster.failures
+    assert not complaints(cluster)
 
 
 def test_it_changes_places_in_one_transaction(cluster: FakeCluster) -> None:
@@ -117,7 +118,7 @@ def test_a_damaged_record_is_written_again(cluster: FakeCluster, text: str) -> N
     good = cluster.get(IPS, name).metadata.annotations[former.RECORD]
     cluster.apply({"apiVersion": IPS.api_version, "kind": IPS.kind, "metadata": {"name": name, "annotations": {former.RECORD: text}}})
     assert cluster.get(IPS, name).metadata.annotations[former.RECORD] == good
-    assert not cluster.failures
+    assert not complaints(cluster)
 
 
 def test_too_many_endpoints_are_reported(cluster: FakeCluster, monkeypatch: pytest.MonkeyPatch) -> None:

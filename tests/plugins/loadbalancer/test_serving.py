@@ -15,6 +15,7 @@ from ovnloom.plugins.loadbalancer.plugin import LoadBalancerPlugin
 from ovnloom.sdk.names import EXTERNAL_SUBNET, USERSPACE_DATAPATH
 from ovnloom.sdk.testing import FakeCluster, counts, node, pod
 from tests.cli.test_trace import tracer
+from tests.plugins.events import complaints
 from tests.plugins.loadbalancer.words import DUAL, FIRST, FIRST6, GATEWAY, balanced, connected, ingress, on_router, records, told
 from tests.plugins.service.words import endpoint, piece, service, vips
 from tests.plugins.vpc.objects import gateway, manifest, physical
@@ -130,7 +131,7 @@ def test_a_client_keeps_the_endpoint_that_it_has_at_the_cluster_ip() -> None:
 
 def test_local_traffic_policies() -> None:
     cluster = connected(balanced(externalTrafficPolicy="Local", internalTrafficPolicy="Local"))
-    assert on_router(cluster) == {f"{FIRST}:80": "10.16.0.2:8080"} and not cluster.failures
+    assert on_router(cluster) == {f"{FIRST}:80": "10.16.0.2:8080"} and not complaints(cluster)
     cluster.apply(balanced(ports=[{"port": 80, "protocol": "TCP", "nodePort": 30080}]))
     assert not told(cluster) and ingress(cluster) == [FIRST]
     assert "ovn-cluster|31300|pkt.mark == 32" in cluster.rows("Logical_Router_Policy"), "replies at the NodePort go through the node"

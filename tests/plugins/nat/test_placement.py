@@ -10,6 +10,7 @@ from ovnloom.plugins.nat.model import OVN_EIPS
 from ovnloom.sdk.names import report_key
 from ovnloom.sdk.testing import FakeCluster, node, pod
 from tests.copies import built_once
+from tests.plugins.events import complaints
 from tests.plugins.nat.test_rules import E1, NAT, dnat, fip, snat, status, why
 from tests.plugins.nat.words import eip, outside
 from tests.plugins.underlay.objects import manifest
@@ -61,7 +62,7 @@ def test_the_config_map_says_what_a_rule_without_a_type_is(cluster: FakeCluster)
 def test_pods_of_the_default_vpc_leave_by_the_address(cluster: FakeCluster) -> None:
     cluster.apply(manifest("Vpc", "ovn-cluster", enableExternal=True), pod("web"), pod("db"))
     cluster.apply(fip(ipName="web.default"), dnat(ovnEip="e2", ipName="db.default"), snat(ovnEip="e2", vpcSubnet="ovn-default"))
-    assert not cluster.failures
+    assert not complaints(cluster)
     web, db = ("10.16.0.2", "10.16.0.3")
     policies = {
         (row["priority"], row["match"]): (row["action"], *row["nexthops"]) for row in cluster.rows("Logical_Router_Policy").values()

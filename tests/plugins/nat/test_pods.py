@@ -13,6 +13,7 @@ from ovnloom.sdk import IPS, PODS
 from ovnloom.sdk.names import ALLOWED_NAMESPACES, TENANTS
 from ovnloom.sdk.testing import FakeCluster, node, pod
 from tests.copies import built_once
+from tests.plugins.events import complaints
 from tests.plugins.nat.test_rules import translated
 from tests.plugins.nat.words import EXTERNAL, eip, outside, told
 from tests.plugins.underlay.objects import manifest
@@ -32,7 +33,7 @@ def annotated(name: str, namespace: str = "default", **notes: Any) -> dict[str, 
 
 def test_a_pod_has_an_address_outside_and_several_share_one(cluster: FakeCluster) -> None:
     cluster.apply(annotated("web", eip=X), annotated("a", snat=Y), annotated("b", snat=Y), pod("plain"))
-    assert not cluster.failures
+    assert not complaints(cluster)
     all_rows = {("dnat_and_snat", X, "10.16.0.2"), ("snat", Y, "10.16.0.3"), ("snat", Y, "10.16.0.4")}
     assert translated(cluster) == all_rows
     again = cluster.restarted()

@@ -20,6 +20,7 @@ from ovnloom.sdk.node import NftRule
 from ovnloom.sdk.simulation.dry_run import DryRun
 from ovnloom.sdk.testing import FakeCluster, pod
 from tests.copies import built_once
+from tests.plugins.events import complaints
 from tests.plugins.nat.test_balanced import HTTP, balanced, rule
 from tests.plugins.nat.test_pods import X, annotated
 from tests.plugins.nat.test_rules import E1, NAT, A, B, dnat, fip, snat, status, translated
@@ -86,7 +87,7 @@ def test_the_rows_for_replies_through_nodes_are_shared_with_other_plugins() -> N
     cluster = outside(*NAT)
     cluster.apply(manifest("Vpc", "ovn-cluster", enableExternal=True), eip("e1"), pod("web"), fip(ipName="web.default"))
     cluster.apply(manifest("Subnet", "ovn-default", gatewayType="centralized", gatewayNode="n1"))
-    assert not cluster.failures
+    assert not complaints(cluster)
     cluster.delete(OVN_FIPS, "f")
     assert "ovn-cluster|31300|pkt.mark == 32" in cluster.rows("Logical_Router_Policy")
 
@@ -183,7 +184,7 @@ def test_a_rule_that_is_seen_before_its_generated_ovneip_causes_no_event(cluster
     cluster.apply(manifest("Vpc", "ovn-cluster", enableExternal=True), annotated("web", eip=X))
     cluster.caches[OVN_EIPS.resource].remove(Key(OVN_EIPS.resource, "", f"pods-{X}"))
     cluster.settle()
-    assert not cluster.failures
+    assert not complaints(cluster)
 
 
 def test_nodes_translate_for_the_default_vpc_only(cluster: FakeCluster) -> None:
