@@ -17,6 +17,7 @@ from ovnloom.core.desired.values import AddressLease, AddressPool, AddressReques
 from ovnloom.core.ipam.allocator import Ipam
 from ovnloom.core.ipam.mac import mac_number, mac_text
 from ovnloom.core.ipam.refusals import main_refusal
+from ovnloom.core.ipam.swaps import find_swap
 from ovnloom.core.kube.cluster import CLUSTER_KEY
 from ovnloom.core.kube.kinds import IPS, PODS
 from ovnloom.core.kube.names import pod_or_vm_uid, pod_port
@@ -288,6 +289,8 @@ class AddressClaims:
         try:
             changed = self._allocate(key, uid, request)
         except Refused as refusal:
+            if refusal.reason == "AddressConflict" and lease.uid == uid and self._swap(request, lease):
+                return
             held = tuple(normal(text).version for text in lease.addresses)
             if request.families or refusal.reason != "NoAvailableAddress" or lease.uid == uid:
                 raise
@@ -296,6 +299,22 @@ class AddressClaims:
         self._lease_added(changed)
         if replace(changed, owner=lease.owner, uid=lease.uid) != lease:
             self._lease_ended(lease)
+
+    def _swap(self, request: AddressRequest, lease: AddressLease) -> bool:
+        """Meets *request* together with those of the objects that hold its addresses, if they wait for others. Returns whether it did."""
+        swapped = find_swap(self.ipam, lease, request, self._waiting_request)
+        for changed in swapped:
+            self._release(changed.port)  # which renders those that wait again
+        for changed in swapped:
+            self._lease_added(self.ipam.restore(changed))
+        return bool(swapped)
+
+    def _waiting_request(self, lease: AddressLease) -> AddressRequest | None:
+        """Returns the refused request of the owner of *lease* for that port. Pods never change their addresses while they run."""
+        if lease.owner.resource in (PODS.resource, IPS.resource):
+            return None
+        refused = (request for request, _ in self._refused_requests.get(lease.owner, ()))
+        return next((request for request in refused if request.port == lease.port), None)
 
     def _add_missing_families(self, key: Key, request: AddressRequest) -> None:
         """Of a recorded request: the port keeps what it has, and gets an address of each further family that is asked for.

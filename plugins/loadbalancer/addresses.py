@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import NamedTuple
 
-from ovnloom.plugins.loadbalancer.model import ATTACHMENT_PROVIDER, Service
+from ovnloom.plugins.loadbalancer.model import ATTACHMENT_PROVIDER, SERVICES, Service
 from ovnloom.sdk import (
     IPS,
     SUBNETS,
@@ -35,6 +35,7 @@ from ovnloom.sdk.names import (
 )
 
 EXTERNAL_SUBNET_HINT = "a Subnet with a Vlan and an external gateway"
+MAX_SWAP_CHAIN = 16  # Services that each ask for the address of the next
 
 
 class ChosenRequest(NamedTuple):
@@ -175,14 +176,36 @@ def _why_unavailable(address: str, subnet: Subnet, service: Service, ip: Ip | No
         return f"is not in {subnet.spec.cidr_block}"
     if ip and ip.spec.subnet == name and address in ip.addresses:
         return ""
-    if lease := view.holder(name, address):
-        if lease.port == service.lease_name:
-            return ""
+    lease = view.holder(name, address)
+    if lease and lease.port == service.lease_name:
+        return ""
+    if lease and not _is_swap(address, name, service, view):
         kept = None if lease.owner.namespace else view.get(IPS, lease.port)  # it says for which Namespace
         holders_namespace = kept.spec.namespace if kept else lease.owner.namespace
         return f"is in use by {lease.owner}" if holders_namespace == service.metadata.namespace else "is in use"
     reserved = view.reserved_as(name, address, service.metadata.namespace)
     return f"is {reserved}" if reserved else ""
+
+
+def _is_swap(address: str, subnet: str, service: Service, view: View) -> bool:
+    """Says whether the Service that holds *address* asks for that of *service*, itself or through others. Core then swaps them."""
+    family = _family(address)
+    for _ in range(MAX_SWAP_CHAIN):
+        lease = view.holder(subnet, address)
+        if lease is None or lease.owner.resource != SERVICES.resource:
+            return False
+        if lease.port == service.lease_name:
+            return True
+        holder = view.get(SERVICES, lease.owner.name, lease.owner.namespace)
+        try:
+            requested, _ = _requested_addresses(holder) if holder else ((), "")
+        except Invalid:
+            return False
+        wanted = next((text for text in requested if _family(text) == family), address)
+        if wanted == address:
+            return False
+        address = wanted
+    return False
 
 
 def _request(service: Service, subnet: Subnet, requested: Sequence[str], field: str, ip: Ip | None, view: View) -> AddressRequest:

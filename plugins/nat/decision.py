@@ -22,7 +22,7 @@ from ovnloom.plugins.nat.targets import (
 from ovnloom.sdk import ClusterConfig, Invalid, Kind, Level, View, field_errors, key_of, net
 from ovnloom.sdk.rules import Conflict, claim_holder, or_last_valid
 
-MAX_CLAIM_CHAIN = 3  # of a chain of rules, each waiting for a claim that the next one gives up
+MAX_CLAIM_CHAIN = 4  # of a chain of rules, each waiting for a claim that the next one gives up
 
 
 class Translation(NamedTuple):
@@ -64,13 +64,13 @@ def is_switched_off(rule: Rule) -> bool:
     return isinstance(rule, RouterLBRule) and not rule.eip
 
 
-def _translate_and_check(rule: Rule, view: View, cluster: ClusterConfig, depth: int = 0) -> Translation:
-    """As ``_translate``, but also raises ``Conflict``."""
+def _translate_and_check(rule: Rule, view: View, cluster: ClusterConfig, waiting: tuple[Rule, ...] = ()) -> Translation:
+    """As ``_translate``, but also raises ``Conflict``. *waiting* are the rules that get what they ask for if *rule* does."""
     translation = _translate(rule, view, cluster)
     _check_vpc(translation, view, cluster)
 
     def insists(claim: str, other: Rule) -> bool:
-        return _holds_claim(other, claim, view, cluster, depth) and _conflicts_with(translation, other, view, cluster)
+        return _holds_claim(other, claim, view, cluster, (*waiting, rule)) and _conflicts_with(translation, other, view, cluster)
 
     for claim in dict.fromkeys([*rule.claims, *_equivalent_claims(translation, view)]):
         rivals = (other for kind in RULES for other in view.select(kind, "claim", claim))
@@ -116,14 +116,16 @@ def _equivalent_claims(translation: Translation, view: View) -> Iterator[str]:
     yield from (f"ip {lease.port}" for lease in leases if lease)
 
 
-def _holds_claim(other: Rule, claim: str, view: View, cluster: ClusterConfig, depth: int) -> bool:
+def _holds_claim(other: Rule, claim: str, view: View, cluster: ClusterConfig, waiting: tuple[Rule, ...]) -> bool:
     """Whether *other* holds *claim*, or is valid and would get it."""
     held_before = _held(other, claim)
     try:
         if claim in other.claims:
             return held_before or bool(_translate(other, view, cluster))
-        if depth < MAX_CLAIM_CHAIN:  # its spec has changed: if that is accepted, the old claim is free
-            _translate_and_check(other, view, cluster, depth + 1)
+        if other in waiting:  # they swap
+            return False
+        if len(waiting) < MAX_CLAIM_CHAIN:  # its spec has changed: if that is accepted, the old claim is free
+            _translate_and_check(other, view, cluster, waiting)
             return False
     except Invalid:
         pass

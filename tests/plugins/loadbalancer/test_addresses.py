@@ -181,6 +181,22 @@ def test_an_address_in_use_is_taken_when_it_is_free() -> None:
     assert ingress(cluster) == [CHOSEN] and on_router(cluster, "blue") == {}
 
 
+@pytest.mark.parametrize("count", [2, 3])
+def test_services_swap_their_addresses(count: int) -> None:
+    def asking(number: int, for_number: int) -> dict[str, Any]:
+        return balanced(f"s{number}", clusterIP=f"10.96.0.{30 + number}", loadBalancerIP=addresses[for_number % count])
+
+    addresses = [f"10.5.204.{160 + number}" for number in range(count)]
+    cluster = connected(*(asking(number, number) for number in range(count)))
+    cluster.apply(balanced("late", clusterIP="10.96.0.21", loadBalancerIP=addresses[0]))
+    for number in range(count):
+        assert ingress(cluster, "s0") == addresses[:1]
+        cluster.apply(asking(number, number + 1))
+    for now in (cluster, cluster.restarted()):
+        assert [ingress(now, f"s{number}")[0] for number in range(count)] == [*addresses[1:], addresses[0]]
+        assert ingress(now, "late") == []
+
+
 def test_a_full_subnet() -> None:
     cluster = connected(*physical("small", "10.7.0.0/30", tag=7))
     cluster.apply(pod("last", annotations={"ovn.kubernetes.io/logical_switch": "small"}))

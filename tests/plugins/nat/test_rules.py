@@ -132,6 +132,30 @@ def test_a_wrong_change_leaves_the_last_good_rule_in_force(cluster: FakeCluster,
     assert translated(cluster) == {("dnat_and_snat", E2, B)}, "also a rule that stays follows its pod"
 
 
+def test_rules_swap_their_addresses_and_ports(cluster: FakeCluster) -> None:
+    cluster.apply(eip("e3"), fip("one"), fip("two", ovnEip="e2", ipName="b.shop"))
+    cluster.apply(dnat("web", ovnEip="e3"), dnat("db", ovnEip="e3", ipName="b.shop", externalPort="81"))
+    cluster.apply(fip("one", ovnEip="e2"), dnat("web", ovnEip="e3", externalPort="81"))
+    assert translated(cluster) == {("dnat_and_snat", E1, A), ("dnat_and_snat", E2, B)}
+
+    cluster.apply(fip("two", ipName="c.shop"))
+    assert translated(cluster) == {("dnat_and_snat", E1, A), ("dnat_and_snat", E2, B)}, "an invalid rule gives nothing up"
+
+    cluster.apply(fip("two", ipName="b.shop"), dnat("db", ovnEip="e3", ipName="b.shop"))
+    for now in (cluster, cluster.restarted()):
+        assert translated(now) == {("dnat_and_snat", E2, A), ("dnat_and_snat", E1, B)}
+        assert balanced(now) == {"web": {"10.5.204.104:81": f"{A}:8080"}, "db": {"10.5.204.104:80": f"{B}:8080"}}
+        assert all(status(now, name)["ready"] for name in ("one", "two", "web", "db"))
+
+
+def test_ovn_eips_swap_their_addresses(cluster: FakeCluster) -> None:
+    cluster.apply(fip("one"), fip("two", ovnEip="e2", ipName="b.shop"))
+    cluster.apply(eip("e1", v4Ip=E2))
+    cluster.apply(eip("e2", v4Ip=E1))
+    for now in (cluster, cluster.restarted()):
+        assert translated(now) == {("dnat_and_snat", E2, A), ("dnat_and_snat", E1, B)}
+
+
 def test_who_has_an_address_or_port_keeps_it_and_both_hear_of_it(cluster: FakeCluster) -> None:
     cluster.apply(fip("first"), dnat("web", ovnEip="e2"), snat("all", ovnEip="e2", vpcSubnet="blue-1"))
     before = translated(cluster), balanced(cluster)

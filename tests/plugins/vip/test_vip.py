@@ -317,3 +317,13 @@ def test_a_vip_whose_change_was_refused_keeps_its_address_over_a_restart() -> No
     cluster.apply(vip(namespace="", v4ip="10.16.0.101"), vip("rival", namespace=""))
     restarted = cluster.restarted()
     assert [ip.spec.pod_name for ip in restarted.caches[IPS.resource].all() if ENTRY in ip.addresses] == ["entry"]
+
+
+def test_two_vips_swap_their_addresses_and_can_then_be_lent(cluster: FakeCluster) -> None:
+    other = "10.16.0.101"
+    cluster.apply(vip(), vip("other", v4ip=other))
+    cluster.apply(vip(v4ip=other))
+    cluster.apply(vip("other"))
+    assert (status(cluster)["v4ip"], status(cluster, "other")["v4ip"]) == (other, ENTRY)
+    cluster.apply(pod("one", "shop", annotations={VIP: "entry"}), pod("two", "shop", annotations={VIP: "other"}))
+    assert (address(cluster, "one"), address(cluster, "two")) == (other, ENTRY)
