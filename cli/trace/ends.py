@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from typing import TypeAlias
 
 from ovnloom.core.base import net
@@ -18,19 +18,27 @@ _NAME = re.compile(r"[a-z0-9]([a-z0-9.-]{0,251}[a-z0-9])?")
 _NAMESPACE = re.compile(r"[a-z0-9]([a-z0-9-]{0,61}[a-z0-9])?")
 _INTERFACE = re.compile(r"[A-Za-z0-9]([A-Za-z0-9.-]{0,251}[A-Za-z0-9])?")
 _MAC = re.compile(r"[0-9a-fA-F]{2}(:[0-9a-fA-F]{2}){5}")
-_FORMS = "NAMESPACE/POD, pod/NAMESPACE/NAME, node/NAME, svc/NAMESPACE/NAME or an address; an interface may follow a pod, as in @net1"
+_FORMS = (
+    "NAMESPACE/POD, pod/NAMESPACE/NAME, vm/NAMESPACE/NAME, node/NAME, svc/NAMESPACE/NAME or an address; "
+    "an interface may follow a pod, as in @net1"
+)
 
 
 @dataclass(frozen=True, slots=True)
 class PodEnd:
-    """*interface*: the name that one of its interfaces has in the pod, or the provider of its network; empty if none is named."""
+    """*interface*: the name that one of its interfaces has in the pod, or the provider of its network; empty if none is named.
+
+    With *is_machine*, *name* is that of the virtual machine that runs in the pod.
+    """
 
     namespace: str
     name: str
     interface: str = ""
+    is_machine: bool = False
 
     def __str__(self) -> str:
-        return f"pod/{self.namespace}/{self.name}" + (f"@{self.interface}" if self.interface else "")
+        kind = "vm" if self.is_machine else "pod"
+        return f"{kind}/{self.namespace}/{self.name}" + (f"@{self.interface}" if self.interface else "")
 
 
 @dataclass(frozen=True, slots=True)
@@ -146,6 +154,8 @@ def _end(text: str, whole: str) -> End:
             return NodeEnd(_name(name, whole))
         case ["pod", namespace, name]:
             return _pod(namespace, name, whole)
+        case ["vm" | "vmi", namespace, name]:
+            return replace(_pod(namespace, name, whole), is_machine=True)
         case ["svc" | "service", namespace, name]:
             return ServiceEnd(_name(namespace, whole, _NAMESPACE), _name(name, whole))
         case [namespace, name]:

@@ -27,6 +27,7 @@ from ovnloom.core.kube.names import (
     ROUTES,
     annotation_for,
     in_ovn,
+    machine_of,
     node_port,
     port_of,
     recorded_node_port,
@@ -269,14 +270,12 @@ class Resolver:
     def _sender(self, asked: TraceRequest, target: Endpoint) -> Endpoint:
         """A pod that has several interfaces sends by that which is in the network of *target*, else by that of its default route."""
         self._require_one_holder(asked.source)
-        pod = self._caches[PODS.resource].get(asked.source.namespace, asked.source.name) if isinstance(asked.source, PodEnd) else None
-        if (
-            not isinstance(asked.source, PodEnd)
-            or asked.source.interface
-            or not isinstance(pod, Pod)
-            or len(interfaces := interfaces_of(pod)) < 2
-        ):
+        if not isinstance(asked.source, PodEnd) or asked.source.interface:
             return self._endpoint(asked.source, asked)
+        pod = self._find_pod(asked.source)
+        interfaces = interfaces_of(pod)
+        if len(interfaces) < 2:
+            return self._pod(asked.source)
         addresses = [address for address in target.addresses if asked.family in (0, address.version)]
         interface = next((name for name, provider in interfaces.items() if _is_link_to(pod, provider, addresses)), "")
         routes = [(self._own_route(pod, *pair, address)[0], pair[0]) for pair in interfaces.items() for address in addresses[:1]]
@@ -304,10 +303,25 @@ class Resolver:
         node = self._caches[NODES.resource].get("", name)
         return recorded_node_port(node.metadata) if node else node_port(name)
 
-    def _pod(self, end: PodEnd) -> Endpoint:
+    def _find_pod(self, end: PodEnd) -> Pod:
+        if end.is_machine:
+            return self._find_launcher(end)
         pod = self._caches[PODS.resource].get(end.namespace, end.name)
         if not isinstance(pod, Pod):
             raise Invalid(f"{end}: there is no such pod")
+        return pod
+
+    def _find_launcher(self, end: PodEnd) -> Pod:
+        """Returns the pod that has the ports of the virtual machine *end*. Those of earlier migrations may still exist."""
+        for port in self.network.ports.values():
+            pod = self._pod_behind(port)
+            machine = machine_of(pod.metadata) if pod else None
+            if pod and machine and (pod.metadata.namespace, machine.name) == (end.namespace, end.name):
+                return pod
+        raise Invalid(f"{end}: no such virtual machine is running; see `kubectl ko explain vm/{end.namespace}/{end.name}`")
+
+    def _pod(self, end: PodEnd) -> Endpoint:
+        pod = self._find_pod(end)
         if pod.spec.host_network:
             return replace(self._node(pod.spec.node_name), note=f"{end} is in the network of its node")
         interfaces = interfaces_of(pod)
@@ -316,7 +330,7 @@ class Resolver:
         )
         if interfaces and not provider:
             named = " and ".join(f"{name} ({provider})" for name, provider in interfaces.items())
-            raise Invalid(f"pod/{end.namespace}/{end.name} has no interface {end.interface or FIRST_INTERFACE}; it has {named}")
+            raise Invalid(f"{replace(end, interface='')} has no interface {end.interface or FIRST_INTERFACE}; it has {named}")
         if not in_ovn(provider):
             raise Invalid(f"{end}: another CNI plugin makes this interface, for the network {provider}, and OVN does not see its packets")
         port = self.network.ports.get(port_of(pod.metadata, provider or DEFAULT_PROVIDER))

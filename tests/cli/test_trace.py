@@ -27,6 +27,7 @@ from tests.plugins.acl.words import network_policy, node, security_group, subnet
 from tests.plugins.service.words import endpoint, piece, service
 from tests.plugins.subnet.test_attachments import network
 from tests.plugins.subnet.test_attachments import subnet as attached_subnet
+from tests.plugins.subnet.test_live_migration import Machine
 
 
 @pytest.mark.parametrize(
@@ -156,6 +157,26 @@ def test_who_is_meant(world: FakeCluster) -> None:
     assert by_address.packet.inport == "a.default"
     service = traced(world, "default/a", "svc/default/web:80")
     assert (str(service.packet.dst), service.packet.port, service.desired.port) == ("10.96.0.10", 80, "node-n1")
+
+
+def test_a_virtual_machine_is_found_by_its_name_wherever_it_runs() -> None:
+    world = FakeCluster(VpcPlugin, SubnetPlugin, NodePlugin)
+    world.apply(node("n1", "192.168.0.2"), node("n2", "192.168.0.3"), pod("a"))
+    machine = Machine(world)
+
+    def node_of_machine() -> str:
+        assert traced(world, "default/a", "vm/lab/db:80").desired.port == "db.lab"
+        return traced(world, "vm/lab/db", "default/a:80").packet.node
+
+    machine.start("n1")
+    assert node_of_machine() == "n1"
+    machine.schedule("n2")
+    machine.hand_over()
+    assert node_of_machine() == "n1"
+    machine.complete()
+    assert node_of_machine() == "n2"
+    with pytest.raises(Invalid, match="vm/default/db: no such virtual machine is running"):
+        traced(world, "default/a", "vm/default/db:80")
 
 
 async def test_which_nodes_are_asked(world: FakeCluster) -> None:
