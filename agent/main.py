@@ -154,6 +154,7 @@ class Agent:
             of_drivers=lambda: self.drivers.node_state(),
             mtu=options.mtu,
             may_want_nothing=lambda: options.non_primary and self._synced and self.nodes.get("", options.node_name) is not None,
+            warn=self._warn_of_node,
         )
         self.objects = Signal()
         self._findings = CniFindings(options.findings, self.host.changes.changed)

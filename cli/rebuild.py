@@ -12,7 +12,7 @@ import asyncio
 import os
 import socket
 import time
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Iterable, Iterator
 from typing import TYPE_CHECKING
 
 from ovnloom.cli import differences
@@ -20,14 +20,18 @@ from ovnloom.cli.plan.plan import Plan, plan_changes
 from ovnloom.cli.takeover import leading
 from ovnloom.core.base.errors import ConfigError
 from ovnloom.core.kube.client import ApiError, Client
+from ovnloom.core.kube.kinds import VPCS
 from ovnloom.core.kube.names import CONTROLLER
 from ovnloom.core.ovn.committer import CommitStatus, UnitResult
+from ovnloom.core.ovn.keys import RowKey
 from ovnloom.core.ovn.session import Session
 from ovnloom.core.process.controller import LOCK
+from ovnloom.sdk.names import UNMANAGED_ROUTER_LABEL
 
 if TYPE_CHECKING:
     from ovnloom.cli.live import Live
     from ovnloom.core.ovn.ops import Unit
+    from ovnloom.sdk.simulation.dry_run import DryRun
 
 ANSWER = 20.0  # seconds that the database may take to give us its lock
 ROUNDS = 3  # objects may change meanwhile
@@ -35,7 +39,10 @@ ROUNDS = 3  # objects may change meanwhile
 
 async def compare(live: Live) -> tuple[Plan, list[Unit], str]:
     """What is not as it should be, what would correct it, and how much there is, as ``214 rows of 17 tables``."""
-    dry_run = await live.dry_run(live.settings())
+    return _compare(await live.dry_run(live.settings()))
+
+
+def _compare(dry_run: DryRun) -> tuple[Plan, list[Unit], str]:
     plan = plan_changes(dry_run)
     tables = [owned.table for owned in dry_run.database.replica.owned()]
     return plan, dry_run.units, f"{len(tables)} rows of {len(set(tables))} tables"
@@ -47,7 +54,10 @@ async def rebuild(live: Live, confirm: Callable[[], bool], say: Callable[[str], 
     Raises ``ConfigError`` for what does not answer, or is refused.
     """
     began = time.monotonic()
-    plan, _, size = await compare(live)
+    dry_run = await live.dry_run(live.settings())
+    for line in out_of_reach(dry_run):
+        say(line)
+    plan, _, size = _compare(dry_run)
     if plan.rows:
         for line in differences.as_text(Plan(plan.rows)):
             say(line)
@@ -61,6 +71,24 @@ async def rebuild(live: Live, confirm: Callable[[], bool], say: Callable[[str], 
     for key, messages in problems.items():
         say(f"  ! {key}: {'; '.join(messages)}")
     return True
+
+
+def out_of_reach(dry_run: DryRun) -> Iterator[str]:
+    """Yields what other programs have in the database, and what they have lost. The Kubernetes API does not describe either."""
+    replica = dry_run.database.replica
+    switches, routers = (sum(map(replica.is_foreign, replica.table(table).values())) for table in ("Logical_Switch", "Logical_Router"))
+    if switches or routers:
+        yield (
+            f"Other programs have rows here (logical switches: {switches}, logical routers: {routers}). "
+            "These stay as they are, but rebuild cannot bring them back if they are lost."
+        )
+    vpcs = dry_run.caches[VPCS.resource].all() if VPCS.resource in dry_run.caches else ()
+    for name in sorted(vpc.metadata.name for vpc in vpcs if UNMANAGED_ROUTER_LABEL in vpc.metadata.labels):
+        if not replica.by_key(RowKey("Logical_Router", name)):
+            yield (
+                f"The logical router of Vpc {name} is missing, and rebuild cannot bring it back, nor other rows of its program. "
+                "For Neutron, run neutron-ovn-db-sync-util in the mode repair."
+            )
 
 
 async def _repair_as_leader(live: Live, say: Callable[[str], None]) -> tuple[Plan, str]:

@@ -23,7 +23,7 @@ if TYPE_CHECKING:
     from ovnloom.core.reading.contexts import NodeWorker, Worker
     from ovnloom.core.reading.view import View
 
-API_VERSION = "1.4"
+API_VERSION = "1.5"
 
 PROJECT = "ovnloom"
 hookspec = pluggy.HookspecMarker(PROJECT)

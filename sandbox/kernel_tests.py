@@ -25,7 +25,7 @@ from ovnloom.sandbox.progress import Board, run_steps
 from ovnloom.sandbox.roots import earlier_product_root, product_root
 
 # tests/kernel runs nowhere else. The others run on the host too, with the userspace datapath.
-TESTS = ("tests/kernel", "tests/agent/test_own_address.py")
+TESTS = ("tests/kernel", "tests/agent/test_own_address.py", "tests/agent/test_tunnel_link.py")
 # OVNLOOM_TESTS=full adds these.
 MORE_TESTS = (
     "tests/agent/test_interfaces.py",
@@ -34,6 +34,7 @@ MORE_TESTS = (
     "tests/functional/nat/test_echo_identifiers.py",
     "tests/functional/gateway/test_routed_in.py",
     "tests/functional/flows/test_sampling.py",
+    "tests/functional/underlay/test_client_address.py",
     "tests/functional/service/test_remembered.py",
 )
 LOCKS = (CHECKOUT / "deploy/image/python.txt", HERE / "locks/guest.txt")

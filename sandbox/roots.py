@@ -88,6 +88,11 @@ def routers_root() -> Root:
     return Root("routers", ("bird2", "frr", "iproute2", "nfdump"))
 
 
+def neutron_root() -> Root:
+    """OpenStack's Neutron, which tests run on the same OVN."""
+    return Root("neutron", ("neutron-common", "python3-neutron", "openvswitch-common", "mariadb-server", "python3-pymysql"))
+
+
 def product_root() -> Root:
     """The base of the product's image: the lists that its Dockerfile reads too."""
     return Root("product", package_list(PRODUCT_PACKAGES.read_text()), pinned=ovn_packages())

@@ -23,7 +23,7 @@ from ovnloom.core.kube.attachments import (
     recorded_providers,
     selections_of,
 )
-from ovnloom.core.kube.kinds import IPS, NETWORK_ATTACHMENT_DEFINITIONS, Pod
+from ovnloom.core.kube.kinds import IPS, NETWORK_ATTACHMENT_DEFINITIONS, Pod, Subnet
 from ovnloom.core.kube.names import (
     ALLOCATED,
     CONFIGURED_BY,
@@ -45,6 +45,7 @@ from ovnloom.core.kube.resource import Object
 from ovnloom.sdk.internal.pod_configs import config_of
 
 if TYPE_CHECKING:
+    from ovnloom.core.config import ClusterConfig
     from ovnloom.core.reading.view import View
 
 CNI_PLUGIN = "kube-ovn"
@@ -293,13 +294,36 @@ def _plugin_and_provider(name: str, config: str) -> tuple[str, str]:
     return "", ""
 
 
+def definition_of(provider: str) -> str:
+    """Returns the NetworkAttachmentDefinition of a *provider* in OVN, as ``NAMESPACE/NAME``; empty for the default network."""
+    name, _, namespace = provider.removesuffix(f".{DEFAULT_PROVIDER}").rpartition(".")
+    return f"{namespace}/{name}" if name else ""
+
+
+def why_no_interface(subnet: Subnet, view: View, cluster: ClusterConfig) -> str:
+    """Returns why no Pod can get an interface in *subnet*, which is in OVN; empty if one can. It reads NetworkAttachmentDefinitions."""
+    name = subnet.metadata.name
+    if definition := definition_of(subnet.spec.provider):
+        namespace, _, definition_name = definition.partition("/")
+        if view.get(NETWORK_ATTACHMENT_DEFINITIONS, definition_name, namespace) is None:
+            return f"Subnet {name} is for the NetworkAttachmentDefinition {definition}, which does not exist; create it"
+    elif cluster.non_primary_cni:
+        return (
+            f"another CNI plugin makes the default network (cluster.nonPrimaryCni), so no Pod can be in Subnet {name}; "
+            "name a Subnet with the provider of a NetworkAttachmentDefinition"
+        )
+    return ""
+
+
 __all__ = [
     "Attachment",
     "Attachments",
     "annotations_by_provider",
     "attachments",
+    "definition_of",
     "message_in_network",
     "pod_in_network",
     "recorded_providers",
+    "why_no_interface",
     "with_selected_addresses",
 ]

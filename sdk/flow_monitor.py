@@ -82,12 +82,14 @@ class Listener(Protocol):
         """The switch has reported a whole change, which may remove and add one flow."""
 
 
-async def stay_connected(folder: Path, name: str, serve: Serve, wait: Callable[[], Awaitable[object]] | None = None) -> None:
-    """Calls *serve* with an OpenFlow connection to the bridge, and with a new one whenever that ends or fails. Runs until cancelled.
+async def stay_connected(
+    folder: Path, name: str, serve: Serve, wait: Callable[[], Awaitable[object]] | None = None, *, bridge: str = BRIDGE
+) -> None:
+    """Calls *serve* with an OpenFlow connection to *bridge*, and with a new one whenever that ends or fails. Runs until cancelled.
 
     *folder* has the sockets of Open vSwitch. *name* is for the log. *wait* is awaited before each connection.
     """
-    path = folder / f"{BRIDGE}.mgmt"
+    path = folder / f"{bridge}.mgmt"
     loop = asyncio.get_running_loop()
     failures = 0
     while True:

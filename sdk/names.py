@@ -84,6 +84,9 @@ USERSPACE_DATAPATH = "ovnloom.io/userspace-datapath"  # on Nodes: "true" if its 
 TUNNEL_OVERHEAD, AWAITED_TABLE = "ovnloom-tunnel-overhead", "ovnloom-awaited-table"
 SUBNET_LABEL = ANNOTATION + "subnet"
 NODE_LABEL = ANNOTATION + "node-name"
+SEES_CLIENTS = "ovnloom.io/sees-clients"  # on Subnets on a VLAN, by the controller: "true": nodes do not hide the clients of its Pods
+TUNNEL_INTERFACE = ANNOTATION + "tunnel_interface"  # on Nodes: the device at which its tunnels end
+UNMANAGED_ROUTER_LABEL = ANNOTATION + "vpc_external"  # on Vpcs: another program manages the router
 IC_GATEWAY_LABEL = ANNOTATION + "ic-gw"  # on Nodes: "true": it has tunnels to other clusters
 REMOTE_TUNNELS = "ovnloom.io/remote-tunnels"  # on the join Subnet: where the tunnels of other clusters end, with commas between
 TRANSIT_ADDRESSES = "ovnloom.io/transit-addresses"  # on the join Subnet: those of the router towards other clusters, with prefix lengths
@@ -232,13 +235,16 @@ __all__ = [
     "ROUTED",
     "ROUTER_OF",
     "ROUTES",
+    "SEES_CLIENTS",
     "SIGNER",
     "SUBMARINER_GATEWAY",
     "SUBNET_LABEL",
     "TENANTS",
     "TRANSIT_ADDRESSES",
     "TUNNEL_ADDRESSES",
+    "TUNNEL_INTERFACE",
     "TUNNEL_OVERHEAD",
+    "UNMANAGED_ROUTER_LABEL",
     "USERSPACE_DATAPATH",
     "VENDOR",
     "VLAN_ID",

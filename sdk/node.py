@@ -23,6 +23,7 @@ from ovnloom.core.desired.host import (
     SourceTranslation,
     Sysctl,
     TunnelAddress,
+    TunnelLink,
 )
 from ovnloom.core.desired.host_uplink import Uplink, UplinkReport
 from ovnloom.core.desired.pod_network import (
@@ -76,6 +77,7 @@ __all__ = [
     "Sysctl",
     "Translation",
     "TunnelAddress",
+    "TunnelLink",
     "Uplink",
     "UplinkReport",
     "drop_tunnel_packets",

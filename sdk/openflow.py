@@ -30,6 +30,8 @@ _ONF, _BUNDLE_CONTROL, _BUNDLE_ADD = 0x4F4E4600, 2300, 2301  # the extension tha
 _OPEN, _COMMIT, _ATOMIC_AND_ORDERED = 0, 4, 3
 HEADER = struct.Struct("!BBHI")  # version, type, length of the whole message, number of the request
 
+NORMAL, LOCAL = 0xFFFFFFFA, 0xFFFFFFFE  # ports: forwarding as by a learning switch, and the bridge's own device
+
 _BASIC, _NICIRA = 0x8000, 1
 # Fields of packets: class and number in OXM, and the size in bytes. A field comes after those that it depends on.
 FIELDS = {
@@ -64,6 +66,7 @@ FIELDS = {
     "ct_state": (_NICIRA, 105, 4),
     "ct_zone": (_NICIRA, 106, 2),
     "ct_mark": (_NICIRA, 107, 4),
+    "ct_label": (_NICIRA, 108, 16),
     "xxreg0": (_NICIRA, 111, 16),
     "xxreg1": (_NICIRA, 112, 16),
     "ct_nw_dst": (_NICIRA, 121, 4),
@@ -266,6 +269,27 @@ def note(text: bytes) -> bytes:
 def ct(zone: int, table: int) -> bytes:
     """Looks for the packet's connection in *zone*, creates none, and goes on in *table*."""
     return _extension(35, struct.pack("!6xHB5x", zone, table))
+
+
+def ct_commit(zone: int, actions: bytes = b"") -> bytes:
+    """Creates the packet's connection in *zone*. *actions* may set its ``ct_mark`` and ``ct_label``."""
+    commit, no_table = 1, 0xFF
+    return _extension(35, struct.pack("!H4xHB5x", commit, zone, no_table) + actions)
+
+
+def move(source: str, target: str, bits: int) -> bytes:
+    """Copies the lowest *bits* of the field *source* into the field *target*."""
+    return _extension(6, struct.pack("!H4x", bits) + _subfield(source)[:4] + _subfield(target)[:4])
+
+
+def output(port: int) -> bytes:
+    """Sends the packet to *port*, which may be ``NORMAL`` or ``LOCAL``."""
+    return struct.pack("!HHI8x", 0, 16, port)
+
+
+def pop_vlan() -> bytes:
+    """Removes the VLAN tag. The flow's match has to require one."""
+    return struct.pack("!HH4x", 18, 8)
 
 
 def ct_clear() -> bytes:

@@ -15,10 +15,10 @@ from typing import TypeVar
 import structlog
 
 from ovnloom.agent.firewall import forwarding, inherited_rules, nft
-from ovnloom.agent.node import kernel
+from ovnloom.agent.node import kernel, tunnel_link
 from ovnloom.agent.node.notifications import Notifications
 from ovnloom.agent.pod_network import conntrack
-from ovnloom.agent.switch.diff import excessive_mtu, network_mtu, switch_writes, tunnel_writes
+from ovnloom.agent.switch.diff import excessive_mtu, network_mtu, switch_writes, tunnel_link_writes, tunnel_writes
 from ovnloom.agent.switch.port_ids import external_id_writes
 from ovnloom.core.base.wait import Signal
 from ovnloom.core.desired.host import (
@@ -35,10 +35,12 @@ from ovnloom.core.desired.host import (
     SourceTranslation,
     Translation,
     TunnelAddress,
+    TunnelLink,
 )
 from ovnloom.core.kube import backoff
 from ovnloom.sdk.internal.kernel import netns, nftables
 from ovnloom.sdk.internal.kernel.rtnetlink import NETFILTER, Netlink
+from ovnloom.sdk.names import TUNNEL_INTERFACE
 from ovnloom.sdk.node import NODE_LINK
 from ovnloom.sdk.switch.ovs import Switch, SwitchError
 
@@ -56,7 +58,7 @@ class Host:
     node is ready without these values, and if one fails, the others are still applied. ``package_errors`` has the errors of packages.
 
     *of_drivers* returns the values that node drivers need. *may_want_nothing* returns whether no values are an answer. Else the node's own
-    are not known yet, and nothing is touched.
+    are not known yet, and nothing is touched. *warn* takes the reason and the message of an Event of the Node.
     """
 
     def __init__(
@@ -69,8 +71,9 @@ class Host:
         of_drivers: Callable[[], Iterable[HostState]] = tuple,
         mtu: int = 0,
         may_want_nothing: Callable[[], bool] = lambda: False,
+        warn: Callable[[str, str], None] = lambda reason, message: None,
     ) -> None:
-        self._may_want_nothing = may_want_nothing
+        self._may_want_nothing, self._warn = may_want_nothing, warn
         self._switch, self._wanted, self._of_pods, self._of_packages = switch, wanted, of_pods, of_packages
         self._configured_mtu = mtu
         self._of_drivers = of_drivers
@@ -80,6 +83,7 @@ class Host:
         self.package_errors: list[str] = []
         self.changes = Signal()
         self.tunnel_link = ""  # the device with the tunnels' address
+        self._tunnel_link_error = ""
         self.rulesets = 0  # counts changes of other firewalls
         self.kernel_writes = self.firewall_writes = 0
         self._translations: frozenset[Translation] = frozenset()
@@ -189,6 +193,7 @@ class Host:
         self.package_errors = []
         blocked = await self._apply_to_switch(values)
         await self._apply_to_ports(values)
+        await self._apply_tunnel_link(values)
         blocked += await self._apply_to_kernel(values)
         if self.mtu != former_mtu:  # the MTU of pods is known only after the kernel was read
             await self._apply_to_switch(values)
@@ -235,13 +240,28 @@ class Host:
     async def _apply_to_ports(self, values: list[HostState]) -> None:
         await self._switch.commit_each("external_ids", external_id_writes(values, self._switch))
 
+    async def _apply_tunnel_link(self, values: list[HostState]) -> None:
+        wanted = next((value.name for value in values if isinstance(value, TunnelLink)), "")
+        address = error = ""
+        if wanted:
+            devices, addresses = await netns.in_thread(tunnel_link.read_devices)
+            try:
+                address = tunnel_link.tunnel_address(wanted, devices, addresses, self._switch)
+            except tunnel_link.Unusable as unusable:
+                error = str(unusable)
+        if not error:
+            await self._switch.commit(tunnel_link_writes(address, self._switch.external_ids))
+        elif error != self._tunnel_link_error:
+            self._warn("TunnelInterfaceUnusable", f"annotation {TUNNEL_INTERFACE}: {error}; the tunnels keep their present address")
+        self._tunnel_link_error = error
+
     async def _apply_to_kernel(self, values: list[HostState]) -> list[str]:
         links = {v.name for v in values if isinstance(v, Link)} | {v.link for v in values if isinstance(v, Address | Route) and v.link}
         tunnel = self._switch.external_ids.get("ovn-encap-ip", "").split(",")[0]
         further = {v.address for v in values if isinstance(v, TunnelAddress)}
         state = await netns.in_thread(lambda: kernel.read_tunnels(tunnel, further))
         self.tunnel_link = state.link
-        self._notifications.links = frozenset({*links, state.link}) if state.link else frozenset()
+        self._notifications.links = frozenset({*links, state.link}) if state.link and not self._tunnel_link_error else frozenset()
         self.mtu = network_mtu(self._configured_mtu, min(state.mtus), self._switch.external_ids)
         self.package_errors += excessive_mtu(self._configured_mtu, max(state.mtus), self._switch.external_ids)
         if missing := sorted(further - state.further):

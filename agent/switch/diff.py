@@ -11,6 +11,7 @@ from ovnloom.sdk.names import TUNNEL_OVERHEAD
 from ovnloom.sdk.switch import ovs
 
 DEFAULT_ENCAP_IP = "ovn-encap-ip-default"  # ovn-controller(8): the tunnel address of ports without ``encap-ip``
+CONFIGURED_ENCAP_IP = "ovnloom-configured-encap-ip"  # the address that ovs-ovn has chosen, while a ``TunnelLink`` replaces it
 TEMPORARY = {"ovnloom": "temporary"}  # in external_ids of an interface: its port is removed when no plugin returns it any more
 TEMPORARY_PREFIX = "ovnloom-temporary-"  # in external_ids of Open_vSwitch: this prefix plus a key marks that key as temporary
 
@@ -61,6 +62,22 @@ def tunnel_writes(addresses: Iterable[str], external_ids: Mapping[str, str]) -> 
         return []
     ids = {"ovn-encap-ip": ",".join((first, *wanted)), DEFAULT_ENCAP_IP: first}
     return [ovs.set_keys("Open_vSwitch", [], "external_ids", ids)]
+
+
+def tunnel_link_writes(address: str, external_ids: Mapping[str, str]) -> list[ovs.Operation]:
+    """Returns the writes that make *address* the first tunnel address. Without one, the address that ovs-ovn has chosen returns."""
+    first, *further = external_ids.get("ovn-encap-ip", "").split(",")
+    is_replaced = CONFIGURED_ENCAP_IP in external_ids
+    if not first or (address == first and is_replaced) or not (address or is_replaced):
+        return []
+    configured = external_ids.get(CONFIGURED_ENCAP_IP, first)
+    chosen = address or configured
+    ids = {"ovn-encap-ip": ",".join(dict.fromkeys((chosen, *further)))}
+    if DEFAULT_ENCAP_IP in external_ids:
+        ids[DEFAULT_ENCAP_IP] = chosen
+    if address:
+        ids[CONFIGURED_ENCAP_IP] = configured
+    return [ovs.replace_keys("Open_vSwitch", [], "external_ids", [CONFIGURED_ENCAP_IP], ids)]
 
 
 def switch_writes(wanted: Iterable[HostState], switch: ovs.Switch, mtu: int = 0) -> Writes:

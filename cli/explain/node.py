@@ -10,6 +10,7 @@ from ovnloom.cli.explain.stages import Stage, State, in_order
 from ovnloom.core.kube.kinds import readable
 from ovnloom.core.kube.names import ALLOCATED, CHASSIS, IP_ADDRESS
 from ovnloom.sdk.internal.ovn.southbound import Chassis
+from ovnloom.sdk.names import TUNNEL_INTERFACE
 
 # the kubelet's words for a runtime that has no CNI configuration or whose plugin says that it cannot serve
 _NO_NETWORK = ("networkpluginnotready", "cni plugin not initialized", "cni config uninitialized", "no networks found")
@@ -121,7 +122,7 @@ def _tunnel(name: str, node: LiveObject, cluster: ClusterState) -> Stage:
             )
     addresses = [readable(a.address) for a in node.status.addresses if a.type == "InternalIP"]
     ends = [e.address for e in chassis.encaps]  # besides one of these, others may be of secondary networks
-    if not {*ends} & {*addresses} and not _tunnels_have_own_nic(cluster):
+    if not {*ends} & {*addresses} and TUNNEL_INTERFACE not in node.metadata.annotations and not _tunnels_have_own_nic(cluster):
         return _blocked(
             "tunnel",
             f"the tunnels of node {name} end at {ends[0]}, which is none of its addresses ({', '.join(addresses)}), so pods of "

@@ -76,10 +76,6 @@ def check(cluster: Cluster, chart: Chart, own_values: Json) -> Report:
     values = overridden(chart_values(installation), own_values)
     report = Report(_version(workloads[CONTROLLER]), _installed_by(workloads[CONTROLLER]), values)
     report.blockers += _installation_blockers(cluster, report.version, workloads)
-    if settings_of(workloads[CONTROLLER]).get("--enable-external-vpc") == "true":  # the default before 1.14
-        report.differences.append(
-            Finding(CONTROLLER, "new routers of other programs, such as Neutron, do not become Vpcs; their rows stay")
-        )
     if installers.is_of_kubespray(workloads[CONTROLLER]):
         report.differences.append(Finding("Kubespray", installers.KUBESPRAY))
     _check_nodes(cluster, report)

@@ -21,6 +21,9 @@ KEYS = {
         "--node-local-dns-ip": "networking.NODE_LOCAL_DNS_IP",
         "--enable-lb": "func.ENABLE_LB",
         "--enable-np": "func.ENABLE_NP",
+        "--enable-ovn-lb-prefer-local": "func.ENABLE_OVN_LB_PREFER_LOCAL",
+        "--enable-ecmp": "networking.ENABLE_ECMP",
+        "--enable-external-vpc": "func.ENABLE_EXTERNAL_VPC",
         "--secure-serving": "func.SECURE_SERVING",
         "--non-primary-cni-mode": "cni_conf.NON_PRIMARY_CNI",
     },
@@ -58,7 +61,6 @@ NETWORK_KEYS = {
 UNSERVED_KEYS = {
     CONTROLLER: {
         "--enable-ovn-ipsec": "func.ENABLE_OVN_IPSEC",
-        "--enable-ovn-lb-prefer-local": "func.ENABLE_OVN_LB_PREFER_LOCAL",
         "--skip-conntrack-dst-cidrs": "networking.SKIP_CONNTRACK_DST_CIDRS",
     },
     AGENT: {"--host-tunnel-src": "func.HOST_TUNNEL_SRC", "--set-vxlan-tx-off": "func.SET_VXLAN_TX_OFF"},

@@ -271,6 +271,20 @@ class TunnelAddress:
 
 
 @dataclass(frozen=True, slots=True)
+class TunnelLink:
+    """The device whose address replaces the one that the switch was set up with for its tunnels (since API 1.5).
+
+    *name* may also be regular expressions, with commas between them. While no such device has an address, the tunnels stay where they are.
+    """
+
+    name: str
+
+    @property
+    def key(self) -> str:
+        return "tunnel link"
+
+
+@dataclass(frozen=True, slots=True)
 class PortExternalId:
     """One key in ``external_ids`` of the interface of an existing port, such as that of a pod. There
     ovn-controller reads settings of this port.
@@ -370,6 +384,7 @@ HostState: TypeAlias = (
     | OvsPort
     | OvsExternalId
     | TunnelAddress
+    | TunnelLink
     | PortExternalId
     | DriverValue
     | Unchanged

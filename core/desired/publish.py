@@ -335,7 +335,7 @@ def difference(kind: Kind[Object], managed_object: ManagedObject, existing: Obje
         names = {(o.kind, o.name) for o in owners}  # an owner that was created again replaces the former one
         theirs = [_plain(o) for o in existing.metadata.owner_references if (o.kind, o.name) not in names]
         body.setdefault("metadata", {})["ownerReferences"] = [*theirs, *metadata["ownerReferences"]]
-    if getattr(wanted, "spec", None) != getattr(existing, "spec", None):
+    if "spec" in managed_object.manifest and getattr(wanted, "spec", None) != getattr(existing, "spec", None):
         body["spec"] = _with_removed_keys(managed_object.manifest["spec"], getattr(existing, "spec", None))  # type: ignore[arg-type]
     return body
 

@@ -127,6 +127,8 @@ class Finalizer(msgspec.Struct, frozen=True):
 class ManagedObject(msgspec.Struct, frozen=True):
     """An object of Kubernetes that exists as long as it is returned. *manifest* is the whole object without ``status``.
 
+    Without ``spec`` in *manifest*, users own the ``spec`` (since API 1.5).
+
     *create_only*: core creates it if it is missing, then leaves it to the users and never changes or deletes it.
 
     *apply*: core changes it by server-side apply, so a field that *manifest* no longer has is removed at any depth. For workloads.

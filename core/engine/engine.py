@@ -28,7 +28,7 @@ from ovnloom.core.kube.kinds import NAMESPACES
 from ovnloom.core.kube.resource import Key, Kind, Object
 from ovnloom.core.ovn.committer import UnitResult
 from ovnloom.core.ovn.keys import DiffTarget, RowKey
-from ovnloom.core.reading.readers import OBSERVED, ROW_UUID, changed_reads
+from ovnloom.core.reading.readers import FOREIGN, OBSERVED, ROW_UUID, changed_reads
 
 if TYPE_CHECKING:
     from ovnloom.core.ipam.allocator import Ipam
@@ -101,6 +101,7 @@ class Engine:
         self.pending_rows.row_changed(row)
         self.marks.mark_statuses((ROW_UUID, *row))
         self.marks.mark_readers((OBSERVED, *row))
+        self.marks.mark_readers((FOREIGN, row.table))
         self.marks.rows_may_have_come_or_gone([DiffTarget(row)])
         if row.table == ROUTER_PORT_TABLE:
             self.rendering.addresses.router_port_changed(row)

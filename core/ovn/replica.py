@@ -109,6 +109,13 @@ class Replica:
         holders = {parent.table for parent in TABLES[table].parents}
         return tuple(place for place in self._parents.of(uuid) if place.table in holders)
 
+    def children(self, parent: RowKey, table: str) -> Iterator[ReplicaRow]:
+        """Yields the rows of *table* that live in the row *parent*."""
+        holder = self._rows[parent.table].get(self._by_key.get(parent, ""))
+        for column, child_table in self._children[parent.table].items():
+            if holder and child_table == table:
+                yield from (self._rows[table][uuid] for uuid in sorted(holder[column]))
+
     def contains(self, table: str, uuid: str, column: str, element: object) -> bool:
         """Whether *element* is in the set (or a key of the map, or the value) in *column*. False if there is no such row."""
         row = self._rows[table].get(uuid)
@@ -133,6 +140,10 @@ class Replica:
     def is_ours(self, row: ReplicaRow) -> bool:
         """Whether *row* has an owner tag, was seen to lose it, or has a UUID that we derive. An adopted row keeps Kube-OVN's UUID."""
         return row.has_owner_tag or row.uuid in self._lost_owner_tag or (row.key is not None and row.uuid in own_uuids(row.key))
+
+    def is_foreign(self, row: ReplicaRow) -> bool:
+        """Returns whether *row* is neither ours nor marked as Kube-OVN's."""
+        return not self.is_ours(row) and not row.is_inherited
 
     def __len__(self) -> int:
         return sum(len(rows) for rows in self._rows.values())

@@ -128,8 +128,6 @@ def answer(body: bytes, kinds: Iterable[Kind[Object]], plugins: PluginSet, view:
     unserved = all(kind.optional and not kind.crd for kind, _, _ in parts)  # another plugin may merely read the kind
     if unserved and request.kind.group == SUBNETS.group:
         fix = "the cluster's owner can add the plugin to the chart's value config.plugins, unless func.ENABLE_LB turns it off"
-        if any(plugin.cluster.non_primary_cni for plugin in plugins.plugins):
-            fix = "with cni_conf.NON_PRIMARY_CNI, plugins that need the default network are off even if config.plugins names them"
         warnings.append(f"no enabled plugin of ovnloom serves {request.kind.kind}: nothing is made of this object until one does; {fix}")
     for kind, new, old in parts:
         try:

@@ -16,7 +16,7 @@ from ovnloom.core.ovn.keys import RowKey
 from ovnloom.core.ovn.schema import TABLES
 from ovnloom.core.reading.addresses import AddressReads
 from ovnloom.core.reading.pod_sets import PodSets
-from ovnloom.core.reading.readers import LACKING, OBSERVED, ROW_UUID, ROWS, ReadKey
+from ovnloom.core.reading.readers import FOREIGN, LACKING, OBSERVED, ROW_UUID, ROWS, ReadKey
 
 if TYPE_CHECKING:
     from ovnloom.core.base.net import Network
@@ -172,6 +172,18 @@ class View(PodSets, AddressReads):
         uuid = self._replica.by_key(row) if self._replica else None
         held = self._replica.get(row.table, uuid) if self._replica and uuid else None
         return held.get(column, None) if held else None
+
+    def foreign_rows(self, table: str, parent: RowKey | None = None) -> Sequence[Mapping[str, Any]]:
+        """Returns the rows of *table* that other programs have made, or only those in *parent*. Since API 1.5.
+
+        The hook is called again when another program changes a row of *table*, or with *parent* that row. In the webhook and on nodes
+        there are none.
+        """
+        self.reads[(OBSERVED, *parent) if parent else (FOREIGN, table)] = None
+        if self._replica is None:
+            return []
+        rows = self._replica.children(parent, table) if parent else self._replica.table(table).values()
+        return [row for row in rows if self._replica.is_foreign(row)]
 
     def hosting_chassis(self, router_port: str) -> str:
         """The ``observed`` chassis of a distributed gateway port; empty if it is on none."""

@@ -109,7 +109,7 @@ networking:
   POD_DEFAULT_FIP_TYPE: {only: "", else: no Pod gets an external address by default. Create an OvnFip or an IptablesFIPRule for it}
   EXTERNAL_GATEWAY_CONFIG_NS: {only: ""}
   EXTERNAL_GATEWAY_SWITCH: ours
-  ENABLE_ECMP: &ecmp {only: false, else: "each Subnet decides: leave this out, and set spec.enableEcmp of the centralized Subnets (plugins/gateway/README.md)"}
+  ENABLE_ECMP: ours
   ENABLE_METRICS: {only: true, else: "metrics are always served, at the port of each probe"}
   NODE_LOCAL_DNS_IP: ours
   SKIP_CONNTRACK_DST_CIDRS: {only: ""}
@@ -157,7 +157,7 @@ networking:
   skipConntrackDstCidrs: {only: ""}
   enableMetrics: {only: true, else: "metrics are always served, at the port of each probe"}
   exchangeLinkName: {use: networking.EXCHANGE_LINK_NAME, only: false}
-  enableEcmp: *ecmp
+  enableEcmp: {use: networking.ENABLE_ECMP, only: false}
   enableCompact: idle
 func:
   ENABLE_BIND_LOCAL_IP: ours
@@ -165,9 +165,7 @@ func:
   ENABLE_LB: ours
   ENABLE_NP: ours
   ENABLE_EIP_SNAT: *eip-snat
-  ENABLE_EXTERNAL_VPC: &external-vpc
-    only: false
-    else: routers of other programs, such as Neutron, do not become Vpcs here. Leave this out; their rows in OVN stay without it
+  ENABLE_EXTERNAL_VPC: ours
   HW_OFFLOAD: {only: false}
   ENABLE_LB_SVC: &lb-svc {idle: the plugin loadbalancer gives addresses to Services that ask for one, only: false}
   ENABLE_KEEP_VM_IP: &keep-vm-ip {idle: virtual machines always keep their addresses, only: true}
@@ -188,9 +186,7 @@ func:
   OVSDB_CON_TIMEOUT: idle
   OVSDB_INACTIVITY_TIMEOUT: idle
   ENABLE_LIVE_MIGRATION_OPTIMIZE: &migration {idle: a port is always bound to both nodes during a migration, only: true}
-  ENABLE_OVN_LB_PREFER_LOCAL: &prefer-local
-    only: false
-    else: it needs Kube-OVN's patches of OVN. MetalLB works without it, but Pods on a VLAN then see a node's address instead of the client's (docs/metallb.md)
+  ENABLE_OVN_LB_PREFER_LOCAL: ours
 ipv4: &networks
   POD_CIDR: ours
   POD_GATEWAY: ours
@@ -274,7 +270,7 @@ extraObjects: {only: [], else: apply them yourself}
 features:
   enableLoadbalancer: {use: func.ENABLE_LB, only: true}
   enableNetworkPolicies: {use: func.ENABLE_NP, only: true}
-  enableExternalVpcs: *external-vpc
+  enableExternalVpcs: {use: func.ENABLE_EXTERNAL_VPC, only: false}
   enableHardwareOffload: {only: false}
   enableLoadbalancerService: *lb-svc
   enableKeepVmIps: *keep-vm-ip
@@ -294,7 +290,7 @@ features:
   SET_VXLAN_TX_OFF: {only: false}
   OVSDB_CON_TIMEOUT: idle
   OVSDB_INACTIVITY_TIMEOUT: idle
-  ENABLE_OVN_LB_PREFER_LOCAL: *prefer-local
+  ENABLE_OVN_LB_PREFER_LOCAL: {use: func.ENABLE_OVN_LB_PREFER_LOCAL, only: false}
 cni:
   configDirectory: {use: cni_conf.CNI_CONF_DIR}
   mountConfigDirectory: {use: cni_conf.CNI_CONF_DIR, only: /etc/cni/net.d}

@@ -40,6 +40,7 @@ networking:
     PROVIDER_NAME: provider  # the name of its ProviderNetwork
   EXCHANGE_LINK_NAME: false  # true: the bridge on each node gets the name of that NIC
   EXCLUDE_IPS: ""  # addresses of ovn-default that no Pod gets, with commas between them; 10.16.0.5..10.16.0.9 is a range
+  ENABLE_ECMP: false  # true: every centralized Subnet uses all its gateways, as with spec.enableEcmp
   NODE_LOCAL_DNS_IP: ""  # addresses of NodeLocal DNSCache, with commas between them: Pods reach it on their own node (docs/node-local-dns.md)
   DEFAULT_VPC: ""  # name of the default Vpc; empty: ovn-cluster
   DEFAULT_SUBNET: ""  # name of the default Subnet; empty: ovn-default
@@ -57,8 +58,10 @@ func:
   LOGICAL_GATEWAY: false  # with NETWORK_TYPE vlan, true: the router of ovn-default is OVN's, at POD_GATEWAY
   U2O_INTERCONNECTION: false  # with NETWORK_TYPE vlan, true: OVN's router is there beside the one outside, for Pods of other Subnets
   ENABLE_IC: false  # true: enables the plugin interconnect, which joins this cluster to others
+  ENABLE_EXTERNAL_VPC: false  # true: enables the plugin externalvpc, which makes a Vpc for each router of Neutron (docs/neutron.md)
   ENABLE_BIND_LOCAL_IP: true  # listen on the node's own addresses only
   ENABLE_LB: true  # false: Services are left to kube-proxy or Cilium; the plugins service, nat, loadbalancer and vpcdns are off (docs/cilium.md)
+  ENABLE_OVN_LB_PREFER_LOCAL: false  # true: Pods on a VLAN with enableExternalLBAddress see the clients of a Service with externalTrafficPolicy: Local (docs/metallb.md)
   ENABLE_NP: true  # false: NetworkPolicies are left to another program, such as Cilium; all other rules stay in force
   NP_ENFORCEMENT: standard  # lax: network policies isolate only TCP, UDP and SCTP, and DHCP passes
   SECURE_SERVING: false  # true: metrics need HTTPS and the right to read them
@@ -111,7 +114,7 @@ cni_conf:
   CNI_BIN_DIR: /opt/cni/bin  # where CNI plugins are installed
   ASK_RUNTIME: true  # also install them where containerd says it looks, and check the node; false: install-cni gets CNI_BIN_DIR only, not the node's root folder
   CNI_CONFIG_PRIORITY: "01"  # the prefix of 01-kube-ovn.conflist; the runtime uses the first file by name
-  NON_PRIMARY_CNI: false  # true: another CNI plugin creates eth0 of Pods, and ovnloom only secondary interfaces; the plugins loadbalancer, vpcdns and egressgateway are off
+  NON_PRIMARY_CNI: false  # true: another CNI plugin creates eth0 of Pods, and ovnloom only secondary interfaces (cni/README.md)
 
 ## The parts
 ovn-central:

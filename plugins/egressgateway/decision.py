@@ -34,7 +34,8 @@ from ovnloom.sdk import (
     tenants,
     why_no_pod_config,
 )
-from ovnloom.sdk.names import ALLOW_ROUTES, DEFAULT_PROVIDER, in_ovn, named_pool
+from ovnloom.sdk.attachments import why_no_interface
+from ovnloom.sdk.names import ALLOW_ROUTES, in_ovn, named_pool
 from ovnloom.sdk.uplinks import ExternalLink, external_link, member_labels
 
 
@@ -163,7 +164,7 @@ def _setup(gateway: VpcEgressGateway, view: View, cluster: ClusterConfig) -> Set
     internal_name = spec.internal_subnet or _default_subnet(gateway, vpc, view, cluster)
     internal = _subnet("spec.internalSubnet", internal_name, gateway, view, cluster)
     external = _subnet("spec.externalSubnet", spec.external_subnet, gateway, view, cluster)
-    _check_internal_subnet(internal, vpc, cluster)
+    _check_internal_subnet(internal, vpc, view, cluster)
     _check_external_subnet(external, internal, vpc)
     _check_addresses("spec.internalIPs", spec.internal_ips, internal)
     _check_addresses("spec.externalIPs", spec.external_ips, external)
@@ -178,14 +179,16 @@ def _setup(gateway: VpcEgressGateway, view: View, cluster: ClusterConfig) -> Set
     return _with_sources(setup, view, cluster)
 
 
-def _check_internal_subnet(internal: Subnet, vpc: str, cluster: ClusterConfig) -> None:
+def _check_internal_subnet(internal: Subnet, vpc: str, view: View, cluster: ClusterConfig) -> None:
     name = internal.metadata.name
-    if name == cluster.node_switch or not internal.routed_by_vpc or internal.spec.provider not in ("", DEFAULT_PROVIDER):
+    if name == cluster.node_switch or not internal.routed_by_vpc or not in_ovn(internal.spec.provider):
         raise Invalid(
             f"spec.internalSubnet: Subnet {name} cannot be the primary network of Pods behind the router of Vpc {vpc}; name another"
         )
     if internal.spec.vpc != vpc:
         raise Invalid(f"spec.internalSubnet: Subnet {name} is in Vpc {internal.spec.vpc}, not in {shown(vpc)}; name one of that Vpc")
+    if why := why_no_interface(internal, view, cluster):
+        raise Invalid(NotYet(f"spec.internalSubnet: {why}"))
 
 
 def _check_external_subnet(external: Subnet, internal: Subnet, vpc: str) -> None:

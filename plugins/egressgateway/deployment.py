@@ -11,9 +11,12 @@ import msgspec
 from ovnloom.plugins.egressgateway.entries import EXTERNAL
 from ovnloom.plugins.egressgateway.model import GATEWAYS, PLUGIN, GatewaySpec, VpcEgressGateway
 from ovnloom.sdk import ManagedObject, View, interface_provider
+from ovnloom.sdk.attachments import definition_of
 from ovnloom.sdk.names import (
     CONFIGURED_BY,
     CONTROLLER,
+    DEFAULT_NETWORK,
+    DEFAULT_PROVIDER,
     EXTERNAL_SUBNET,
     FRR_CONFIG,
     IP_POOL,
@@ -82,15 +85,18 @@ def template_hash(setup: Setup, image: str) -> str:
 
 def _annotations(setup: Setup) -> Iterator[tuple[str, str]]:
     spec, link = setup.spec, setup.link
+    provider = setup.internal.spec.provider or DEFAULT_PROVIDER
     yield CONFIGURED_BY, PLUGIN
-    yield LOGICAL_SWITCH, setup.internal.metadata.name
+    yield annotation_for(provider, LOGICAL_SWITCH), setup.internal.metadata.name
+    if definition := definition_of(provider):  # Multus puts eth0 there, also beside another CNI plugin
+        yield DEFAULT_NETWORK, definition
     yield EXTERNAL_SUBNET, setup.external.metadata.name
     yield FRR_CONFIG, setup.frr.config
     yield VNI, setup.frr.vni
     if link.definition:
-        yield NETWORKS, link.definition
+        yield NETWORKS, f"{link.definition}@{EXTERNAL}" if definition else link.definition
     if pool := ";".join(spec.internal_ips) or spec.internal_ip_pool:
-        yield IP_POOL, pool
+        yield annotation_for(provider, IP_POOL), pool
     if pool := ";".join(spec.external_ips) or spec.external_ip_pool:
         yield annotation_for(interface_provider(EXTERNAL, setup.external), IP_POOL), pool
 

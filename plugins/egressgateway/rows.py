@@ -10,7 +10,8 @@ from ovnloom.plugins.egressgateway.decision import Setup
 from ovnloom.plugins.egressgateway.replicas import Replica, active_replicas
 from ovnloom.plugins.egressgateway.tenancy import selects_namespace
 from ovnloom.sdk import NODES, SUBNETS, Row, RowKey, Subnet, Value, View, net, reserve_priority
-from ovnloom.sdk.names import DEFAULT_PROVIDER, localnet_port
+from ovnloom.sdk.attachments import definition_of
+from ovnloom.sdk.names import DEFAULT_PROVIDER, in_ovn, localnet_port
 
 POLICY = "Logical_Router_Policy"
 
@@ -69,12 +70,20 @@ def selector_sets(setup: Setup, view: View) -> list[str]:
     vpc = view.overlapping_vpc(setup.internal.metadata.name)
     own, names = setup.gateway.metadata.namespace, []
     for selector in setup.spec.selectors:
-        address_set = partial(view.address_set, pods=selector.pod_selector, vpc=vpc, networks=(DEFAULT_PROVIDER,))
+        address_set = partial(view.address_set, pods=selector.pod_selector, vpc=vpc, networks=_selected_networks(setup, view))
         if not setup.own_pods_only:
             names.append(address_set(namespaces=selector.namespace_selector or {}))
         elif selects_namespace(selector, own, view):
             names.append(address_set(namespace=own))
     return sorted(set(names))
+
+
+def _selected_networks(setup: Setup, view: View) -> list[str]:
+    """Returns the networks in which selected Pods' addresses count: for a gateway in a secondary one, all those of its Vpc."""
+    if not definition_of(setup.internal.spec.provider):
+        return [DEFAULT_PROVIDER]
+    providers = {subnet.spec.provider for subnet in view.select(SUBNETS, "vpc", setup.vpc) if subnet.routed_by_vpc}
+    return sorted({provider.removesuffix(f".{DEFAULT_PROVIDER}") or DEFAULT_PROVIDER for provider in providers if in_ovn(provider)})
 
 
 def source_subnets(setup: Setup, view: View) -> Iterable[Subnet]:

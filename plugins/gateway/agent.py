@@ -8,6 +8,7 @@ from functools import partial
 from ovnloom.plugins.gateway.model import EXIT_MAC, EXIT_PORT, uses_egress_gateway
 from ovnloom.plugins.gateway.nat import source_nat
 from ovnloom.plugins.gateway.reachable import warn_unreachable
+from ovnloom.plugins.gateway.settings import GatewayConfig
 from ovnloom.plugins.gateway.validate import TO_PODS_TABLE
 from ovnloom.sdk import SUBNETS, Node, Plugin, Subnet, View, hookimpl, net, tenants
 from ovnloom.sdk.names import ALLOCATED, IP_ADDRESS, VENDOR
@@ -31,7 +32,7 @@ TO_PODS_PRIORITY = 1  # of the rule for traffic to pods: before the rules for ``
 
 
 class GatewayAgent(Plugin):
-    name = "gateway"
+    name, config_class = "gateway", GatewayConfig
 
     @hookimpl
     def node_state(self, node: Node, view: View) -> Iterable[HostState]:

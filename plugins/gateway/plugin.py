@@ -12,6 +12,7 @@ from ovnloom.plugins.gateway import model, rows
 from ovnloom.plugins.gateway.dead_gateways import DeadChassisRemover
 from ovnloom.plugins.gateway.model import Gateway
 from ovnloom.plugins.gateway.north_gateway import NORTH_GATEWAY, TakenByOthers, annotated_next_hops, next_hops, unreadable_routers
+from ovnloom.plugins.gateway.settings import GatewayConfig
 from ovnloom.plugins.gateway.validate import no_gateway, problems
 from ovnloom.sdk import (
     CONDITIONED_NODES,
@@ -56,7 +57,7 @@ FIELDS = (
 
 
 class GatewayPlugin(Plugin):
-    name, requires = "gateway", ("subnet", "node")
+    name, requires, config_class = "gateway", ("subnet", "node"), GatewayConfig
     critical = True  # a pod must not send through another gateway than its own
     only_annotated = {PODS: [NORTH_GATEWAY]}
     supported_fields = (*(f"Subnet.spec.{field}" for field in FIELDS), f"Pod.{NORTH_GATEWAY}")
@@ -105,7 +106,7 @@ class GatewayPlugin(Plugin):
     def status(self, obj: Object, view: View) -> Mapping[str, object] | None:
         if not isinstance(obj, Subnet) or not self._has_node_gateways(obj) or any(view.errors_of(key_of(SUBNETS, obj))):
             return None
-        alone = obj.spec.gateway_type == "centralized" and not obj.spec.enable_ecmp
+        alone = obj.spec.gateway_type == "centralized" and not self._uses_ecmp(obj)
         rules = obj.spec.nat_outgoing_policy_rules if obj.spec.nat_outgoing else ()
         return {
             "activateGateway": model.active(self._gateways(obj, view), model.published_status(obj).activate_gateway) if alone else "",
@@ -117,7 +118,7 @@ class GatewayPlugin(Plugin):
         if isinstance(obj, Subnet) and obj.spec.gateway_type == "centralized" and self._has_node_gateways(obj):
             gateways = model.in_failover_order(self._gateways(obj, view), model.published_status(obj).activate_gateway)
             names = ", ".join(gateway.node + ("" if gateway.ready else " (not ready)") for gateway in gateways)
-            yield f"its pods leave the cluster by {'all of ' if obj.spec.enable_ecmp else 'the first live one of '}{names or 'no node'}"
+            yield f"its pods leave the cluster by {'all of ' if self._uses_ecmp(obj) else 'the first live one of '}{names or 'no node'}"
 
     @hookimpl
     def admission_warnings(self, obj: Object, view: View) -> Iterable[str]:
@@ -132,6 +133,9 @@ class GatewayPlugin(Plugin):
     def _has_node_gateways(self, subnet: Subnet) -> bool:
         """Whether pods of *subnet* leave the cluster through nodes. In other Vpcs and in Vlans they do not."""
         return subnet.metadata.name != self.cluster.node_switch and subnet.reached_by_nodes(self.cluster.router)
+
+    def _uses_ecmp(self, subnet: Subnet) -> bool:
+        return bool(subnet.spec.enable_ecmp or self.config.ecmp)
 
     def _gateways(self, subnet: Subnet, view: View) -> list[Gateway]:
         """The gateways of *subnet*: the nodes that it names and that have a chassis and a port on the join switch."""
@@ -166,7 +170,7 @@ class GatewayPlugin(Plugin):
         if not model.has_several(subnet):
             yield from rows.via_gateway(subnet, gateways[0], ways)
             return
-        if subnet.spec.enable_ecmp:
+        if self._uses_ecmp(subnet):
             first_node_of_exit = {rows.exit_name(subnet.metadata.name, gateway.node): gateway.node for gateway in gateways[:MAX_ECMP]}
         else:
             active = model.active(gateways, model.published_status(subnet).activate_gateway)

@@ -5,7 +5,7 @@ from __future__ import annotations
 import re
 
 from ovnloom.sdk import NETWORK_ATTACHMENT_DEFINITIONS, Invalid, NotYet, Subnet, View, shown
-from ovnloom.sdk.names import DEFAULT_PROVIDER, NIC, in_ovn
+from ovnloom.sdk.names import NIC, in_ovn
 from ovnloom.sdk.uplinks import ExternalLink, external_link
 
 NIC_NAME = re.compile(r"[A-Za-z0-9][-A-Za-z0-9_.]{0,14}")
@@ -28,9 +28,3 @@ def link_to(subnet: Subnet, view: View) -> ExternalLink:
         fix = f"annotate it with {NIC}: eth1, or create the NetworkAttachmentDefinition {namespace}/{definition_name}"
         raise Invalid(NotYet(f"nothing says which device of the nodes is in Subnet {name}; {fix}"))
     return ExternalLink(definition=f"{namespace}/{definition_name}")
-
-
-def definition_of(provider: str) -> str:
-    """The NetworkAttachmentDefinition of a *provider* in OVN, as ``NAMESPACE/NAME``; empty for the default network."""
-    name, _, namespace = provider.removesuffix(f".{DEFAULT_PROVIDER}").rpartition(".")
-    return f"{namespace}/{name}" if name else ""

@@ -13,7 +13,6 @@ from ovnloom.plugins.natgateway.model import GATEWAYS, Bfd, GatewaySpec, VpcNatG
 from ovnloom.sdk import (
     IPS,
     NAMESPACES,
-    NETWORK_ATTACHMENT_DEFINITIONS,
     SUBNETS,
     AddressRequest,
     ClusterConfig,
@@ -33,6 +32,7 @@ from ovnloom.sdk import (
     tenants,
     why_no_pod_config,
 )
+from ovnloom.sdk.attachments import why_no_interface
 from ovnloom.sdk.names import (
     DEFAULT_PROVIDER,
     NO_ATTACHMENT,
@@ -105,7 +105,10 @@ def resolve(obj: VpcNatGateway, view: View, cluster: ClusterConfig) -> Resolved:
     if obj.metadata.deletion_timestamp or not settings.enabled:
         return Resolved(None, [], disabled=not settings.enabled)
     spec = obj.completed(cluster.namespace)
-    errors = [*field_errors(GATEWAYS, obj)] or [*_problems(spec, view, cluster), *settings.errors]
+    errors = [*field_errors(GATEWAYS, obj)]
+    if not errors:
+        spec = _with_own_subnet(spec, view)
+        errors = [*_problems(spec, view, cluster), *settings.errors]
     applied = _stored(obj)
     if applied and not errors:
         errors = [*_lan_ip_conflicts(obj, spec, applied, view)]
@@ -122,6 +125,14 @@ def resolve(obj: VpcNatGateway, view: View, cluster: ClusterConfig) -> Resolved:
     if lan is None or outside is None:
         return Resolved(None, errors)
     return Resolved(Gateway(obj, applied, lan, outside), errors)
+
+
+def _with_own_subnet(spec: GatewaySpec, view: View) -> GatewaySpec:
+    """Reads a ``lanIp`` that is the Subnet's gateway address as a wish for that Subnet's traffic. The router keeps the address."""
+    lan = view.applied_subnet(spec.subnet) if spec.lan_ip else None
+    if lan is None or not lan.routed_by_vpc or not set(addresses_in(spec.lan_ip)) <= set(lan.gateways.values()):
+        return spec
+    return replace(spec, lan_ip="", internal_subnets=tuple(dict.fromkeys((*spec.internal_subnets, spec.subnet))))
 
 
 def _stored(obj: VpcNatGateway) -> AppliedSpec | None:
@@ -202,15 +213,8 @@ def _lan_problems(spec: GatewaySpec, lan: Subnet, view: View, cluster: ClusterCo
         yield f"spec.subnet: Subnet {name} is in Vpc {vpc}, not in {shown(spec.vpc)}; name a Subnet of that Vpc"
     elif name == cluster.node_switch or not lan.on_router or not in_ovn(lan.spec.provider):
         yield f"spec.subnet: Subnet {name} is not a Subnet for eth0 of Pods on the router of Vpc {vpc}; name another"
-    elif definition := external.definition_of(lan.spec.provider):
-        namespace, _, definition_name = definition.partition("/")
-        if view.get(NETWORK_ATTACHMENT_DEFINITIONS, definition_name, namespace) is None:
-            yield NotYet(f"spec.subnet: Subnet {name} is for the NetworkAttachmentDefinition {definition}, which does not exist; create it")
-    elif cluster.non_primary_cni:
-        yield NotYet(
-            f"spec.subnet: another CNI plugin makes the default network (cluster.nonPrimaryCni), so no Pod can be in Subnet {name}; "
-            "name a Subnet with the provider of a NetworkAttachmentDefinition"
-        )
+    elif why := why_no_interface(lan, view, cluster):
+        yield NotYet(f"spec.subnet: {why}")
 
 
 def _lan_ip_problems(spec: GatewaySpec, lan: Subnet) -> Iterator[str]:

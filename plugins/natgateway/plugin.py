@@ -177,7 +177,7 @@ class NatGatewayPlugin(Plugin):
             view.warn(f"{name} is not ovnloom's and stays as it is; delete it, and ovnloom makes its own", "WorkloadExists")
         else:
             yield workload.workload(gateway, self.config, view, self.cluster.namespace)
-            if not (errors or spec.lan_ip or spec.replicated):
+            if not (errors or obj.spec.lan_ip or spec.replicated):
                 leases = (replica.lease for replica in pods if replica.lease and replica.lease.port == gateway.applied.single_pod_port)
                 yield from (SpecDefault(key, "lanIp", lease.addresses[0]) for lease in leases if lease.subnet == spec.subnet)
         lan_ips: tuple[str, ...] = ()

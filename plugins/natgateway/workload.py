@@ -14,11 +14,11 @@ from typing import Any
 import msgspec
 
 from ovnloom.plugins.natgateway import bgp
-from ovnloom.plugins.natgateway.external import definition_of
 from ovnloom.plugins.natgateway.gateways import Gateway
 from ovnloom.plugins.natgateway.model import EXTERNAL, GATEWAY_OF_POD, GATEWAYS, addresses_in
 from ovnloom.plugins.natgateway.settings import NatGatewayConfig
 from ovnloom.sdk import STATEFULSETS, Kind, ManagedObject, StatefulSet, View
+from ovnloom.sdk.attachments import definition_of
 from ovnloom.sdk.names import (
     ANNOTATION,
     CONFIGURED_BY,

@@ -8,7 +8,7 @@ from ovnloom.plugins.node import cluster_ips
 from ovnloom.plugins.node.local_dns import answer_routes
 from ovnloom.plugins.node.settings import FIRST_RETURN_PORT, NodeConfig, ordinary_ports
 from ovnloom.sdk import NODES, SUBNETS, Kind, Node, Object, Plugin, View, hookimpl, readable, tenants
-from ovnloom.sdk.names import ALLOCATED, CIDR, IP_ADDRESS, MAC_ADDRESS, TUNNEL_ADDRESSES, VENDOR, recorded_node_port
+from ovnloom.sdk.names import ALLOCATED, CIDR, IP_ADDRESS, MAC_ADDRESS, TUNNEL_ADDRESSES, TUNNEL_INTERFACE, VENDOR, recorded_node_port
 from ovnloom.sdk.net import networks, with_prefix
 from ovnloom.sdk.node import (
     BRIDGE,
@@ -22,6 +22,7 @@ from ovnloom.sdk.node import (
     OvsPort,
     Route,
     Sysctl,
+    TunnelLink,
     drop_tunnel_packets,
 )
 from ovnloom.sdk.service_ranges import SERVICE_CIDRS, service_ranges
@@ -40,12 +41,14 @@ class NodeAgent(Plugin):
 
     @hookimpl
     def node_state(self, node: Node, view: View) -> Iterable[HostState]:
-        if self.cluster.non_primary_cni:
-            return
         annotations = node.metadata.annotations
+        if self.cluster.non_primary_cni:
+            yield from _tunnel_link(node)
+            return
         addresses, cidr = annotations.get(IP_ADDRESS, ""), annotations.get(CIDR, "")
         if annotations.get(ALLOCATED) != "true" or not addresses or not cidr:
             return  # the controller has not given the node its address yet
+        yield from _tunnel_link(node)
         yield from _port(recorded_node_port(node.metadata), annotations.get(MAC_ADDRESS, "").lower(), addresses)
         if tenants.strict(self.cluster, view):
             yield from _protected_tunnels(view.list(NODES))
@@ -59,6 +62,11 @@ class NodeAgent(Plugin):
             yield from cluster_ips.drop_untranslated(block.version, self.config.outside_blocks, view, self.cluster)
         if self.config.local_dns:
             yield from answer_routes(self.config.local_dns, node, view.list(SUBNETS), self.cluster.router)
+
+
+def _tunnel_link(node: Node) -> Iterator[TunnelLink]:
+    if name := node.metadata.annotations.get(TUNNEL_INTERFACE, "").strip():
+        yield TunnelLink(name)
 
 
 def _port(name: str, mac: str, addresses: str) -> Iterator[HostState]:

@@ -3,13 +3,11 @@
 from __future__ import annotations
 
 from ovnloom.sdk import IGNORE, NODES, FieldRule, FieldRules
-from ovnloom.sdk.names import ANNOTATION
-
-_BY_CHART = "name the NIC in networking.IFACE of the chart, where nodes differ as a list: eth1,bond0"
+from ovnloom.sdk.names import ANNOTATION, TUNNEL_INTERFACE
 
 FIELDS: FieldRules = {
     NODES: {
-        ANNOTATION + "tunnel_interface": FieldRule(refused=False, instead=_BY_CHART),
+        TUNNEL_INTERFACE: IGNORE,
         "label " + ANNOTATION + "external-gw": FieldRule(refused=False, instead="gateways to external networks need the plugin vpc"),
         "label " + ANNOTATION + "ovs_dp_type": FieldRule(
             refused=False, matters=lambda value: value == "userspace", instead="networking.DATAPATH_TYPE of the chart is for all nodes"

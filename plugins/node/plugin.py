@@ -31,7 +31,7 @@ from ovnloom.sdk import (
     readable,
     reserve_priority,
 )
-from ovnloom.sdk.names import CHASSIS, in_ovn
+from ovnloom.sdk.names import CHASSIS, TUNNEL_INTERFACE, in_ovn
 from ovnloom.sdk.ovn import southbound_of_environment
 from ovnloom.sdk.replies import marked_requests
 from ovnloom.sdk.service_ranges import SERVICE_CIDRS, outside_note, service_ranges
@@ -48,6 +48,7 @@ FURTHER_ADDRESSES_PRIORITY = reserve_priority("Logical_Router_Policy", 32760, "t
 class NodePlugin(Plugin):
     name, requires, config_class = "node", ("subnet",), NodeConfig
     if_unsupported = FIELDS
+    supported_fields = (f"Node.{TUNNEL_INTERFACE}",)
     cluster_object = True
 
     @hookimpl

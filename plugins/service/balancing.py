@@ -100,7 +100,7 @@ def rule_targets(rule: SwitchLbRule, view: View) -> list[Target]:
         asked = rule.metadata.annotations.get(LOGICAL_ROUTER, "")
         kept = ((where, place) for where, place in places.items() if where in answering or where.version not in answered)
         return [Target(where, ports, lease=_pod_at(where, place, asked, view), vpc=place.vpc) for where, place in kept]
-    return targets("/".join(rule.service), view, headless=True)
+    return targets("/".join(rule.service), view, headless=True, secondary=True, vpc=rule.metadata.annotations.get(LOGICAL_ROUTER, ""))
 
 
 def _pod_at(where: Address, place: Place, vpc: str, view: View) -> AddressLease | None:
@@ -155,13 +155,16 @@ def check_port(rule: str, subnet: str) -> str:
     return f"slr-{sha256(f'{rule}/{subnet}'.encode()).hexdigest()[:16]}"
 
 
-def targets(service: str, view: View, *, headless: bool = False) -> list[Target]:
-    """Endpoints of *service* (``namespace/name``). Slices that are labelled headless count with *headless* only."""
+def targets(service: str, view: View, *, headless: bool = False, secondary: bool = False, vpc: str = "") -> list[Target]:
+    """Endpoints of *service* (``namespace/name``). Slices that are labelled headless count with *headless* only.
+
+    With *secondary*, a Pod whose ``eth0`` another CNI plugin has made counts with a secondary interface, preferably one in *vpc*.
+    """
     pieces = (p for p in view.select(ENDPOINT_SLICES, "service", service) if headless or HEADLESS not in p.metadata.labels)
-    return [target for piece in pieces for target in _targets(piece, view, of_rule=headless)]
+    return [target for piece in pieces for target in _targets(piece, view, vpc, secondary=secondary)]
 
 
-def _targets(piece: EndpointSlice, view: View, *, of_rule: bool) -> Iterator[Target]:
+def _targets(piece: EndpointSlice, view: View, preferred_vpc: str, *, secondary: bool) -> Iterator[Target]:
     ports = {(p.name or "", p.protocol or "TCP"): p.port for p in piece.ports or () if p.port}
     for endpoint in piece.endpoints or ():
         for where in sloppy_addresses(endpoint.addresses[:1]):
@@ -170,8 +173,9 @@ def _targets(piece: EndpointSlice, view: View, *, of_rule: bool) -> Iterator[Tar
                 ready, draining = state.ready is not False, state.serving is not False and state.terminating is True
                 lease = _lease(endpoint, piece.metadata.namespace, where, view)
                 address = where
-                if lease is None and of_rule:
-                    lease, address = _further_address(endpoint, piece.metadata.namespace, where.version, view) or (None, where)
+                if lease is None and secondary:
+                    further = _further_address(endpoint, piece.metadata.namespace, where.version, preferred_vpc, view)
+                    lease, address = further or (None, where)
                 subnet = view.get(SUBNETS, lease.subnet) if lease else None
                 vpc = subnet.spec.vpc if subnet else ""
                 awaits_lease = lease is None and _awaits_lease(endpoint, piece.metadata.namespace, view)
@@ -199,12 +203,15 @@ def _lease(endpoint: Endpoint, namespace: str, where: Address, view: View) -> Ad
     return lease if lease and str(where) in lease.addresses else None
 
 
-def _further_address(endpoint: Endpoint, namespace: str, version: int, view: View) -> tuple[AddressLease, Address] | None:
+def _further_address(endpoint: Endpoint, namespace: str, version: int, vpc: str, view: View) -> tuple[AddressLease, Address] | None:
     """The first address in OVN of a pod whose ``eth0`` another CNI plugin has made. Kubernetes lists only that of ``eth0``."""
     pod = view.get(PODS, endpoint.target_ref.name, namespace) if endpoint.target_ref and endpoint.target_ref.kind == "Pod" else None
     leases = view.leases(pod) if pod and view.address_of(pod) is None else ()
-    held = ((lease, where) for lease in leases if lease.in_ovn for where in addresses_in(lease.addresses) if where.version == version)
-    return next(held, None)
+    held = [(lease, where) for lease in leases if lease.in_ovn for where in addresses_in(lease.addresses) if where.version == version]
+    for lease, where in held if vpc else ():
+        if (subnet := view.get(SUBNETS, lease.subnet)) and subnet.spec.vpc == vpc:
+            return lease, where
+    return next(iter(held), None)
 
 
 def vpc_of(annotations: Mapping[str, str], found: Iterable[Target], view: View, default: str) -> str:

@@ -13,14 +13,14 @@ from ovnloom.plugins.service.balancing import (
     listed,
     rule_targets,
     socket,
-    targets,
     vpc_of,
 )
-from ovnloom.plugins.service.model import Service, SwitchLbRule, service_name
+from ovnloom.plugins.service.model import Service, SwitchLbRule
+from ovnloom.plugins.service.secondary import OF_OTHER_PLUGIN, served_targets
 from ovnloom.plugins.service.topology import clients
 from ovnloom.plugins.service.vpcs import vpc_of_service
 from ovnloom.sdk import IPS, SUBNETS, ClusterConfig, NotYet, View
-from ovnloom.sdk.names import LOGICAL_ROUTER
+from ovnloom.sdk.names import LOGICAL_ROUTER, SEES_CLIENTS
 
 
 def facts(service: Service, view: View, cluster: ClusterConfig) -> Iterator[str]:
@@ -28,7 +28,10 @@ def facts(service: Service, view: View, cluster: ClusterConfig) -> Iterator[str]
     if not service.is_balanced:
         yield "is not balanced: it has no address of its own, is only a name, or a label says that another proxy serves it"
         return
-    found = targets(service_name(service.metadata), view)
+    found = served_targets(service, view, cluster)
+    if found is None:
+        yield OF_OTHER_PLUGIN
+        return
     vpc = vpc_of_service(service, found, view, cluster)
     here = [target for target in found if target.vpc in ("", vpc)]
     apart = clients_with_hints(here, view)
@@ -62,8 +65,11 @@ def client_address_warnings(service: Service, found: Iterable[Target], view: Vie
         subnet = view.get(SUBNETS, name)
         problem = f"spec.externalTrafficPolicy: Pods in Subnet {name} see a node's address instead of the client's, because their replies"
         fix = "to keep the client's address, put them into a Subnet"
+        if subnet and subnet.metadata.annotations.get(SEES_CLIENTS) == "true":
+            continue
         if subnet and subnet.spec.vlan and not subnet.routed_by_vpc:
-            yield f"{problem} on the VLAN would not pass the node; {fix} without spec.vlan"
+            settings = "set spec.enableExternalLBAddress of the Subnet, and func.ENABLE_OVN_LB_PREFER_LOCAL of the chart"
+            yield f"{problem} on the VLAN would not pass the node; to keep the client's address, {settings}"
         elif subnet and subnet.spec.gateway_type == "centralized":
             yield f"{problem} may leave through the gateway node; {fix} with spec.gatewayType: distributed"
 

@@ -6,11 +6,12 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import replace
 from functools import partial
 
-from ovnloom.plugins.service import balancing, model, outside, permitted, rows, trace
+from ovnloom.plugins.service import balancing, outside, permitted, rows, trace
 from ovnloom.plugins.service.facts import client_address_warnings, facts, unmet
 from ovnloom.plugins.service.fields import FIELDS
 from ovnloom.plugins.service.memory import NODES_BY_MEMORY
 from ovnloom.plugins.service.model import ENDPOINT_SLICES, RULE_VIP, SERVICES, SWITCH_LB_RULES, Service, SwitchLbRule
+from ovnloom.plugins.service.secondary import served_targets
 from ovnloom.plugins.service.settings import ServiceConfig
 from ovnloom.plugins.service.topology import clients
 from ovnloom.plugins.service.validate import problems, too_large
@@ -53,7 +54,6 @@ from ovnloom.sdk.services import unchecked_endpoints
 from ovnloom.sdk.tenants import NOT_ALLOWED
 
 INTO_CUSTOM_VPC = "for external clients, use a LoadBalancer of the class ovnloom.io/ovn, or an OvnDnatRule"
-OF_OTHER_PLUGIN = "Services are balanced by the CNI plugin that makes eth0 (cluster.nonPrimaryCni); for a Vpc, create a SwitchLBRule"
 
 
 class ServicePlugin(Plugin):
@@ -134,8 +134,6 @@ class ServicePlugin(Plugin):
 
     @hookimpl
     def explain(self, obj: Object, view: View) -> Iterable[str]:
-        if isinstance(obj, Service) and obj.is_balanced and self.cluster.non_primary_cni:
-            return [OF_OTHER_PLUGIN]
         return facts(obj, view, self.cluster) if isinstance(obj, Service) else ()
 
     @hookimpl
@@ -153,22 +151,22 @@ class ServicePlugin(Plugin):
             yield Row(group.table, {"name": group.key})
 
     def _service(self, service: Service, view: View) -> Iterator[Contribution]:
-        if self.cluster.non_primary_cni:
-            if LOGICAL_ROUTER in service.metadata.annotations:
-                view.warn(f"annotation {LOGICAL_ROUTER}: {OF_OTHER_PLUGIN}", "NotSupported")
+        targets = served_targets(service, view, self.cluster)
+        if targets is None:
             return
-        targets = balancing.targets(model.service_name(service.metadata), view)
         vpc = vpc_of_service(service, targets, view, self.cluster)
         yield rows.vpc_annotation(service, vpc)
         yield from rows.subnet_annotations(service, view.select(SUBNETS, "announced addresses", "true"))
         for message in permitted.refusals(service, view, self.cluster):
             view.warn(message, NOT_ALLOWED)
         allowed = partial(permitted.external, view=view, cluster=self.cluster)
-        in_default_vpc = vpc == self.cluster.router
+        in_default_vpc = vpc == self.cluster.router and not self.cluster.non_primary_cni  # whose Pods reach their nodes
         for balancer in balancing.service_balancers(service, targets, vpc, view, allowed, by_nodes=in_default_vpc):
             yield from rows.balancer_rows(balancer, vpc, view, hairpin_from_vip=self._hairpin_from_vip)
         if lease := balancing.external_lease(service, view):
             yield from outside.contributions(service, lease, targets, vpc, view, self.cluster.node_switch)
+            return
+        if self.cluster.non_primary_cni:  # nodes forward to eth0
             return
         for message in client_address_warnings(service, targets if in_default_vpc else (), view):
             view.warn(message, "ServedInPart")

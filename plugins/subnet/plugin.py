@@ -41,7 +41,7 @@ from ovnloom.plugins.subnet.pod_request import pod_request, why_never_given, why
 from ovnloom.plugins.subnet.port_security import port_security, receives_unknown, virtual_addresses
 from ovnloom.plugins.subnet.routes import extra_routes, unreachable
 from ovnloom.plugins.subnet.settings import SubnetConfig
-from ovnloom.plugins.subnet.validate import problems, unknown_provider
+from ovnloom.plugins.subnet.validate import nat_without_nodes, problems, unknown_provider
 from ovnloom.sdk import (
     IPS,
     NAMESPACES,
@@ -156,6 +156,7 @@ class SubnetPlugin(Plugin):
         yield from () if wrong else renumbering.overlaps(obj, obj.spec.vpc or self.cluster.router, view)
         yield from () if wrong else node_network.errors(obj, view, self.cluster)
         yield from map(Warn, unknown_provider(obj.spec))
+        yield from map(Warn, nat_without_nodes(obj, self.cluster))
         yield from map(Warn, mtu.lost_datagrams(obj, view))
         for other in () if wrong else overlapping_subnets(obj, self.cluster.router, view):
             if precedence(other, view) < precedence(obj, view):

@@ -5,7 +5,7 @@ from __future__ import annotations
 import re
 from collections.abc import Iterator
 
-from ovnloom.sdk import SUBNETS, NatRule, Subnet, SubnetSpec, field_errors, net, register_limit, shown
+from ovnloom.sdk import SUBNETS, ClusterConfig, NatRule, Subnet, SubnetSpec, field_errors, net, register_limit, shown
 from ovnloom.sdk.names import DEFAULT_PROVIDER, in_ovn
 
 MTU_OF_IPV6 = 1280  # RFC 8200
@@ -59,6 +59,16 @@ def unknown_provider(spec: SubnetSpec) -> Iterator[str]:
         yield (
             f"spec.provider: no network is called {shown(spec.provider)}; write NAME.NAMESPACE.ovn of a NetworkAttachmentDefinition, or "
             "NAME.NAMESPACE if another CNI plugin makes its interfaces, or leave it out"
+        )
+
+
+def nat_without_nodes(subnet: Subnet, cluster: ClusterConfig) -> Iterator[str]:
+    """Warns of ``natOutgoing`` beside another CNI plugin, where no node routes for a Subnet. No Pod is in those of the default provider."""
+    is_attached = subnet.spec.provider not in ("", DEFAULT_PROVIDER)
+    if cluster.non_primary_cni and subnet.spec.nat_outgoing and is_attached and subnet.reached_by_nodes(cluster.router):
+        yield (
+            "spec.natOutgoing: has no effect beside another CNI plugin (cni_conf.NON_PRIMARY_CNI), because nodes do not route for Subnets; "
+            "use a VpcNatGateway or a VpcEgressGateway"
         )
 
 

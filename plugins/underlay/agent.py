@@ -4,10 +4,12 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 
+from ovnloom.plugins.underlay.client_address import RepliesThroughNode
 from ovnloom.plugins.underlay.model import PROVIDER_NETWORKS, VLANS
 from ovnloom.plugins.underlay.node_report import report_uplinks
 from ovnloom.plugins.underlay.settings import UnderlayConfig
-from ovnloom.sdk import SUBNETS, Kind, Node, Object, Plugin, View, hookimpl
+from ovnloom.sdk import PODS, SUBNETS, Kind, Node, Object, Plugin, Pod, View, hookimpl, net
+from ovnloom.sdk.names import IP_ADDRESS, LOGICAL_SWITCH, PROVIDER_NETWORK, SEES_CLIENTS
 from ovnloom.sdk.node import ForwardedEndpoints, HostState, NodeWorker, Uplink
 
 UNTAGGED = 0
@@ -15,6 +17,7 @@ UNTAGGED = 0
 
 class UnderlayAgent(Plugin):
     name, config_class = "underlay", UnderlayConfig
+    only_annotated = {PODS: [PROVIDER_NETWORK]}
 
     @hookimpl
     def node_kinds(self) -> Iterable[Kind[Object]]:
@@ -24,6 +27,16 @@ class UnderlayAgent(Plugin):
     def node_state(self, node: Node, view: View) -> Iterable[HostState]:
         yield from self._uplinks(node, view)
         yield from self._endpoints(view)
+
+    @hookimpl
+    def pod_state(self, pod: Pod, view: View) -> Iterable[HostState]:
+        annotations = pod.metadata.annotations
+        subnet = view.get(SUBNETS, annotations.get(LOGICAL_SWITCH, ""))
+        if subnet is None or subnet.metadata.annotations.get(SEES_CLIENTS) != "true":
+            return
+        for address in annotations.get(IP_ADDRESS, "").split(","):
+            if net.is_address(address) and subnet.has_address(address):
+                yield RepliesThroughNode(annotations.get(PROVIDER_NETWORK, ""), str(net.address(address)))
 
     def _endpoints(self, view: View) -> Iterable[HostState]:
         """kube-proxy sends connections to Pods on a VLAN through the node's own NICs, where a host firewall would drop them."""

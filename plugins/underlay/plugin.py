@@ -66,6 +66,7 @@ from ovnloom.sdk.names import (
     LOGICAL_SWITCH,
     NO_ATTACHMENT,
     PROVIDER_NETWORK,
+    SEES_CLIENTS,
     VLAN_ID,
     annotation_for,
     in_ovn,
@@ -232,6 +233,8 @@ class UnderlayPlugin(Plugin):
         if subnet.metadata.deletion_timestamp and not view.addresses_in_use(name):
             return
         yield rows.localnet(applied, vlan)
+        if self._sees_clients(applied):
+            yield Annotations(key_of(SUBNETS, subnet), {SEES_CLIENTS: "true"})
         if applied.on_router:
             _, to_router = view.subnet_ports(applied)
             yield from rows.neighbour_marks(name, to_router)
@@ -245,6 +248,11 @@ class UnderlayPlugin(Plugin):
             yield from rows.routed_to_pods(applied)
             if not applied.spec.mtu:  # else: plugin subnet
                 yield from _mtu_check(applied, vlan, view)
+
+    def _sees_clients(self, subnet: Subnet) -> bool:
+        """Returns whether nodes fetch the replies of the Pods in *subnet* from their bridge (``client_address.py``)."""
+        is_forwarded_to = subnet.spec.vpc in ("", self.cluster.router) and not subnet.routed_by_vpc
+        return bool(self.config.keep_client_address and subnet.spec.enable_external_lb_address and is_forwarded_to)
 
     def _interconnection_state(self, subnet: Subnet, vlan: Vlan, lease: AddressLease, view: View) -> Iterator[Contribution]:
         """Yields what connects the applied *subnet* to its Vpc's router, which has *lease* in it (``u2oInterconnection``)."""

@@ -28,7 +28,7 @@ from ovnloom.sdk import (
 )
 from ovnloom.sdk import Vpc as CommonVpc
 from ovnloom.sdk import VpcSpec as CommonVpcSpec
-from ovnloom.sdk.names import ANNOTATION
+from ovnloom.sdk.names import UNMANAGED_ROUTER_LABEL
 
 ROUTE_POLICIES = {"": "dst-ip", "policyDst": "dst-ip", "policySrc": "src-ip"}
 ACTIONS = ("allow", "drop", "reroute")  # OVN's own words for what a router policy does
@@ -196,7 +196,6 @@ PROVIDER_NETWORKS: Kind[Object] = Kind("kubeovn.io", "v1", "provider-networks", 
 OVN_EIPS: Kind[OvnEip] = Kind("kubeovn.io", "v1", "ovn-eips", "OvnEip", OvnEip, namespaced=False, optional=True)
 
 
-UNMANAGED_ROUTER_LABEL = ANNOTATION + "vpc_external"
 SYMMETRIC_REPLY = "ecmp_symmetric_reply"
 ECMP_MODES = ("", "normal", "ecmp", SYMMETRIC_REPLY)
 MAX_NAMES_SHOWN = 3  # Subnets in a message

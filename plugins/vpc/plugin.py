@@ -53,12 +53,12 @@ from ovnloom.sdk import (
     rows_for_missing_sets,
 )
 from ovnloom.sdk.forwarded import PEERED_VPCS, SUBNETS_BY_BALANCING
-from ovnloom.sdk.names import in_ovn
+from ovnloom.sdk.names import UNMANAGED_ROUTER_LABEL, in_ovn
 from ovnloom.sdk.replies import return_paths
 from ovnloom.sdk.service_ranges import SERVICE_CIDRS
 from ovnloom.sdk.uplinks import SWITCH_PODS, VLANS
 
-UNMANAGED = f"the label {model.UNMANAGED_ROUTER_LABEL} leaves it to another program; remove the label to let ovnloom manage it"
+UNMANAGED = f"the label {UNMANAGED_ROUTER_LABEL} leaves it to another program; remove the label to let ovnloom manage it"
 
 
 class VpcPlugin(Plugin):
@@ -152,12 +152,13 @@ class VpcPlugin(Plugin):
         if obj.is_unmanaged and not has_router:
             problems.append(f"the logical router {name} does not exist: {UNMANAGED}")
         notes = [] if has_errors or obj.is_unmanaged or self._problems(obj) else notes_of(obj, self.cluster, view)
+        subnets = [subnet.metadata.name for subnet in view.select(SUBNETS, "vpc", name) if view.applied_subnet(subnet.metadata.name)]
         return {
             "standby": has_router,
             "default": is_default,
             "router": name,
             "defaultLogicalSwitch": self.cluster.default_subnet if is_default else obj.spec.default_subnet,
-            "subnets": [subnet.metadata.name for subnet in view.select(SUBNETS, "vpc", name) if view.applied_subnet(subnet.metadata.name)],
+            "subnets": [*subnets, *_neutron_switches(name, view)] if obj.is_unmanaged else subnets,
             "vpcPeerings": [peering.remote_vpc for peering in obj.spec.vpc_peerings if _has_port(name, peering.remote_vpc, view)],
             "enableExternal": bool(external_subnets),
             "enableBfd": bool(external_subnets) and obj.spec.enable_bfd,
@@ -183,8 +184,13 @@ class VpcPlugin(Plugin):
             yield f"metadata.name: {obj.metadata.name} is the name of a Subnet; choose another one"
 
     @hookimpl
-    def validate_deletion(self, obj: Object) -> Iterable[str]:
-        if isinstance(obj, Vpc) and (subnets := model.subnets_of(obj)):
+    def validate_deletion(self, obj: Object, view: View) -> Iterable[str]:
+        if not isinstance(obj, Vpc):
+            return
+        subnets = model.subnets_of(obj)
+        if obj.is_unmanaged:  # its status also has the other program's switches
+            subnets = [name for name in subnets if view.get(SUBNETS, name)]
+        if subnets:
             yield model.in_use_message(obj, subnets)
 
     def _routing(self, vpc: Vpc, subnets: Sequence[Subnet], external_ports: Sequence[ExternalPort], view: View) -> Iterable[Contribution]:
@@ -335,6 +341,12 @@ def _underlay_gateways(subnets: Iterable[Subnet]) -> set[str]:
         if subnet.on_router and not subnet.routed_by_vpc:
             gateways.update(subnet.spec.gateway.split(","))
     return gateways
+
+
+def _neutron_switches(router: str, view: View) -> list[str]:
+    """Returns the logical switches that Neutron has attached to *router*."""
+    ports = view.foreign_rows("Logical_Router_Port", RowKey("Logical_Router", router))
+    return sorted({port["external_ids"].get("neutron:network_name", "") for port in ports} - {""})
 
 
 def _has_port(router: str, other: str, view: View) -> bool:

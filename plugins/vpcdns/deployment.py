@@ -9,7 +9,7 @@ from typing import Any, NamedTuple
 from ovnloom.plugins.vpcdns.corefile import KEY, METRICS_PORT, READY_PORT, Corefile
 from ovnloom.plugins.vpcdns.model import DEFAULT_REPLICAS, SWITCH_LB_RULES, VPC_DNSES, VpcDns
 from ovnloom.sdk import Kind, ManagedObject, workloads
-from ovnloom.sdk.names import ANNOTATION, COREFILE, COREFILE_DIGEST, LOGICAL_ROUTER, LOGICAL_SWITCH, OWNER_UID
+from ovnloom.sdk.names import ANNOTATION, COREFILE, COREFILE_DIGEST, LOGICAL_ROUTER, OWNER_UID
 from ovnloom.sdk.workloads import Deployment, container_security, owned, owner_reference, rolling_update, same_node, unprivileged_pod
 
 LABEL = ANNOTATION + "vpc-dns"
@@ -33,7 +33,10 @@ def belongs_to(deployment: Deployment, dns: VpcDns) -> bool:
 
 
 class Server(NamedTuple):
-    """Everything that the Deployment and the SwitchLBRule are built from. *nameservers* are those of the Pods; empty: the kubelet's."""
+    """Everything that the Deployment and the SwitchLBRule are built from. *nameservers* are those of the Pods; empty: the kubelet's.
+
+    *attachment* has the annotations that put the Pods into the Subnet.
+    """
 
     dns: VpcDns
     namespace: str
@@ -41,6 +44,7 @@ class Server(NamedTuple):
     corefile: Corefile
     vips: Sequence[str]
     nameservers: Sequence[str]
+    attachment: Mapping[str, str]
 
 
 def deployment(server: Server) -> ManagedObject:
@@ -49,7 +53,7 @@ def deployment(server: Server) -> ManagedObject:
     anti_affinity = {"weight": 100, "podAffinityTerm": same_node(selector["matchLabels"])}
     # The digest restarts the Pods when the Corefile changes.
     annotations = {
-        LOGICAL_SWITCH: dns.spec.subnet,
+        **server.attachment,
         COREFILE: "" if corefile.config_map else corefile.text,
         COREFILE_DIGEST: corefile.digest,
     }

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import replace
 
-from ovnloom.plugins.vpcdns import corefile, deployment, shared_settings
+from ovnloom.plugins.vpcdns import attachment, corefile, deployment, shared_settings
 from ovnloom.plugins.vpcdns.corefile import Corefile
 from ovnloom.plugins.vpcdns.deployment import DEPLOYMENTS, Server
 from ovnloom.plugins.vpcdns.model import SERVICES, SWITCH_LB_RULES, VPC_DNSES, VpcDns
@@ -14,6 +14,7 @@ from ovnloom.plugins.vpcdns.validate import active_server, problems, vips_in
 from ovnloom.sdk import (
     CONFIG_MAPS,
     NAMESPACES,
+    NETWORK_ATTACHMENT_DEFINITIONS,
     SUBNETS,
     VPCS,
     ConfigMap,
@@ -49,7 +50,7 @@ class VpcDnsPlugin(Plugin):
             render_if=lambda config_map: config_map.metadata.name == shared_settings.CONFIG_MAP_NAME,
         )
         deployments = replace(DEPLOYMENTS, namespace=self.cluster.namespace)
-        return [VPCS, SUBNETS, NAMESPACES, SERVICES, config_maps, deployments, VPC_DNSES, SWITCH_LB_RULES]
+        return [VPCS, SUBNETS, NAMESPACES, SERVICES, config_maps, deployments, VPC_DNSES, SWITCH_LB_RULES, NETWORK_ATTACHMENT_DEFINITIONS]
 
     @hookimpl
     def validate(self, obj: Object, view: View) -> Iterable[str]:
@@ -126,7 +127,8 @@ class VpcDnsPlugin(Plugin):
         settings = shared_settings.current(view, self.cluster)
         image = settings.image or (view.get(DEPLOYMENTS, CLUSTER_DNS, namespace) or Deployment()).image_of("coredns") or self.config.image
         vips = [str(vip) for vip in vips_in(subnet, settings)]
-        return Server(dns, namespace, image, self._corefile(dns, view), vips, _addresses_of(self.config.upstream, subnet, view))
+        nameservers = [] if self.cluster.non_primary_cni else _addresses_of(self.config.upstream, subnet, view)
+        return Server(dns, namespace, image, self._corefile(dns, view), vips, nameservers, attachment.pod_annotations(subnet, view))
 
     def _corefile(self, dns: VpcDns, view: View) -> Corefile:
         if config_map := view.get(CONFIG_MAPS, dns.corefile, self.cluster.namespace):
@@ -149,7 +151,7 @@ class VpcDnsPlugin(Plugin):
     def _upstream_problem(self, dns: VpcDns, view: View) -> str:
         """A message if the server's Pods do not reach the cluster's DNS, which the built-in Corefile asks for every name."""
         subnet, upstream = view.get(SUBNETS, dns.spec.subnet), self.config.upstream
-        if subnet is None or view.get(CONFIG_MAPS, dns.corefile, self.cluster.namespace):
+        if subnet is None or self.cluster.non_primary_cni or view.get(CONFIG_MAPS, dns.corefile, self.cluster.namespace):
             return ""
         addresses = _addresses_of(upstream, subnet, view)
         if not addresses:

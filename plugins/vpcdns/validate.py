@@ -8,6 +8,7 @@ from ovnloom.plugins.vpcdns import corefile, shared_settings
 from ovnloom.plugins.vpcdns.deployment import DEPLOYMENTS, belongs_to
 from ovnloom.plugins.vpcdns.model import DEFAULT_COREFILE, SERVICES, VPC_DNSES, VpcDns
 from ovnloom.sdk import CONFIG_MAPS, SUBNETS, ClusterConfig, NotYet, Subnet, View, field_errors, net, older_first, shown
+from ovnloom.sdk.attachments import definition_of, why_no_interface
 from ovnloom.sdk.names import in_ovn
 
 
@@ -23,6 +24,8 @@ def problems(dns: VpcDns, view: View, cluster: ClusterConfig) -> Iterator[str]:
         yield NotYet(f"spec.subnet: there is no Subnet {shown(dns.spec.subnet)}; create it or name another")
     elif error := _why_unusable(subnet, dns, cluster):
         yield error
+    elif why := why_no_interface(subnet, view, cluster):
+        yield NotYet(f"spec.subnet: {why}")
     elif errors := list(shared_settings.errors(data)):
         yield from (NotYet(f"ConfigMap {shared_settings.CONFIG_MAP_NAME}: {error}") for error in errors)
     else:
@@ -67,7 +70,8 @@ def _why_unusable(subnet: Subnet, dns: VpcDns, cluster: ClusterConfig) -> str:
     name, spec, vpc = subnet.metadata.name, subnet.spec, subnet.spec.vpc or cluster.router
     if vpc != dns.spec.vpc:
         return f"spec.subnet: Subnet {name} is in Vpc {vpc}, not in {shown(dns.spec.vpc)}; name a Subnet of that Vpc"
-    if name == cluster.node_switch or not subnet.on_router or not in_ovn(spec.provider) or "." in spec.provider:
+    is_needless_attachment = bool(definition_of(spec.provider)) and not cluster.non_primary_cni
+    if name == cluster.node_switch or not subnet.on_router or not in_ovn(spec.provider) or is_needless_attachment:
         return f"spec.subnet: Subnet {name} is not a Subnet for eth0 of Pods on the router of Vpc {vpc}; name another"
     return ""
 

@@ -17,10 +17,10 @@ from ovnloom.sdk.switch.vswitchd import database_socket
 log = structlog.get_logger()
 
 
-async def stay_connected(switch: Switch, name: str, serve: Serve) -> None:
+async def stay_connected(switch: Switch, name: str, serve: Serve, *, bridge: str = BRIDGE) -> None:
     """Like ``flow_monitor.stay_connected``, but connects as soon as the switch's database has the bridge."""
-    has_bridge = partial(switch.changes.wait_until, lambda: switch.connected and BRIDGE in switch.bridges)
-    await flow_monitor.stay_connected(database_socket(switch).parent, name, serve, has_bridge)
+    has_bridge = partial(switch.changes.wait_until, lambda: switch.connected and bridge in switch.bridges)
+    await flow_monitor.stay_connected(database_socket(switch).parent, name, serve, has_bridge, bridge=bridge)
 
 
 async def monitor_flows(switch: Switch, name: str, patterns: Collection[Pattern], listener: Callable[[Send], Listener]) -> None:
@@ -31,13 +31,13 @@ async def monitor_flows(switch: Switch, name: str, patterns: Collection[Pattern]
 class FlowKeeper:
     """Sends *messages* on each new connection, and whenever a flow that is ``watched`` has been deleted. *name* is for the log."""
 
-    def __init__(self, switch: Switch, name: str, messages: Callable[[], bytes]) -> None:
-        self._switch, self._name, self._messages = switch, name, messages
+    def __init__(self, switch: Switch, name: str, messages: Callable[[], bytes], *, bridge: str = BRIDGE) -> None:
+        self._switch, self._name, self._messages, self._bridge = switch, name, messages, bridge
         self._writer: asyncio.StreamWriter | None = None
 
     async def run(self) -> None:
         """Runs until cancelled."""
-        await stay_connected(self._switch, self._name, self._listen)
+        await stay_connected(self._switch, self._name, self._listen, bridge=self._bridge)
 
     def write(self) -> None:
         """Sends the messages now, if there is a connection."""

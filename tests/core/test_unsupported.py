@@ -186,7 +186,6 @@ SECOND = "second.default.ovn.kubernetes.io/"
 @pytest.mark.parametrize(
     ("manifest", "supported", "words"),
     [
-        (node("n2", "192.0.2.2", annotations={PREFIX + "tunnel_interface": "eth2"}), f"Node.{PREFIX}tunnel_interface", "networking.IFACE"),
         (
             config_map("ovn-ic-config"),
             "ConfigMap.name ovn-ic-config",

@@ -47,6 +47,7 @@ SELDOM = {
         Right("ovn", "delete", f"{kind}.kubeovn.io"): "Kube-OVN's ConfigMap for addresses outside made them, and goes"
         for kind in ("subnets", "provider-networks", "vlans")
     },
+    Right("ovn", "delete", "vpcs.kubeovn.io"): "a router of another program has gone, or the plugin externalvpc is disabled",
     Right("ovn", "patch", "ips.kubeovn.io"): "a StatefulSet's pod comes back to its address",
     Right("ovn", "patch", "dnsnameresolvers.kubeovn.io"): "somebody changed one of ours",
     Right("ovn", "patch", "vips.kubeovn.io"): "one that Kube-OVN made has its finalizer",

@@ -1,5 +1,4 @@
 # Keys and defaults of Kube-OVN's charts (github.com/kubeovn/kube-ovn) from 1.12.0 to 1.16.2 that kube_ovn_values.yaml lacks or has otherwise.
-# The default `true` of ENABLE_EXTERNAL_VPC and enableExternalVpcs, up to 1.14.4, is refused.
 kube-ovn:
   global:
     images:

@@ -23,11 +23,10 @@ def test_they_reach_the_plugins() -> None:
 def test_what_cannot_work_is_refused() -> None:
     addresses = "169.254.20.10,10.96.0.10,fd00::a,fe80::a,127.0.0.53,dns"
     networking = {"NODE_LOCAL_DNS_IP": addresses, "DATAPATH_TYPE": "netdev", "IFACE": "eth1"}
-    said = refused(networking=networking, func={"ENABLE_OVN_LB_PREFER_LOCAL": True, "ENABLE_NP": False})
+    said = refused(networking=networking, func={"ENABLE_NP": False})
     assert "at '/func/ENABLE_NP': with networking.DATAPATH_TYPE netdev, Cilium cannot stop what Pods send" in said
     assert "at '/networking/NODE_LOCAL_DNS_IP': '10.96.0.10' is in '10.96.0.0/12' of /ipv4/SVC_CIDR" in said
     assert "'fd00::a' is an IPv6 address, and networking.NET_STACK is ipv4" in said
     for address in ("fe80::a", "127.0.0.53", "dns"):
         assert f"'{address}' is no address at which Pods can reach their node" in said
     assert "'169.254.20.10'" not in said
-    assert "at '/func/ENABLE_OVN_LB_PREFER_LOCAL': it needs Kube-OVN's patches of OVN" in said

@@ -22,6 +22,7 @@ from ovnloom.plugins.subnet.settings import SubnetConfig
 from ovnloom.plugins.underlay.settings import UnderlayConfig
 from tests.conventions import repository
 from tests.packaging.chart import CHART, Manifest, container, find, refused, render
+from tests.packaging.platforms import configuration_of
 
 VERSION = yaml.safe_load((CHART / "Chart.yaml").read_text())["appVersion"]
 
@@ -59,7 +60,6 @@ def configuration(manifests: list[Manifest]) -> dict[str, Any]:
         ({"POD_CIDR": "10.16.0.0/16"}, "did you mean ipv4.POD_CIDR?"),
         ({"func": {"HW_OFFLOAD": True}}, "at '/func/HW_OFFLOAD': true is not served yet: leave it out"),
         ({"func": {"ENABLE_TPROXY": True}}, "probes reach the Pods of all Vpcs without it"),
-        ({"networking": {"ENABLE_ECMP": True}}, "set spec.enableEcmp of the centralized Subnets"),
         ({"networking": {"TUNNEL_TYPE": "stt"}}, "at '/networking/TUNNEL_TYPE': there are no tunnels of the type 'stt' here"),
         ({"kube-ovn": {"namespace": "net"}}, "at '/kube-ovn': this is the section of a chart that contains Kube-OVN's"),
         ({"ovsOvn": {"nodeSelector": {"net": "ovn"}}}, "at '/ovsOvn/nodeSelector': use nodes.nodeSelector"),
@@ -312,10 +312,25 @@ def test_another_cni_plugin_may_be_the_first() -> None:
     objects = render(cni_conf={"NON_PRIMARY_CNI": True})
     settings = configuration(objects)
     assert settings["cluster"]["nonPrimaryCni"] is True and {"service", "nat"} <= set(map(str, settings["plugins"]))
-    assert "natgateway" in str(settings["plugins"]) and "egressgateway" not in str(settings["plugins"])
-    assert load(CONTROLLER, Config.model_validate(settings)).plugins, "none is left that needs it"
+    assert settings["plugins"] == configuration(render())["plugins"]
+    assert load(CONTROLLER, Config.model_validate(settings)).plugins
     settings = configuration(render())
     assert "nonPrimaryCni" not in settings["cluster"] and "service" in settings["plugins"]
+
+
+def test_the_values_of_platforms_give_configurations_that_load() -> None:
+    genestack, harvester = configuration_of("genestack"), configuration_of("harvester")
+    assert genestack.sections()["gateway"] == {"ecmp": True} and "externalvpc" in genestack.sections()
+    assert harvester.cluster.non_primary_cni and harvester.cluster.tunnel_type == "vxlan"
+    cozystack = configuration_of("cozystack")
+    assert "service" not in cozystack.sections()
+    for config in (genestack, harvester, cozystack):
+        assert load(CONTROLLER, config).plugins
+
+
+def test_pods_on_a_vlan_can_see_their_clients() -> None:
+    settings = Config.model_validate(configuration(render(func={"ENABLE_OVN_LB_PREFER_LOCAL": True})))
+    assert settings.sections()["underlay"] == {"keepClientAddress": True}
 
 
 def test_the_controller_is_told_if_nodes_are_excluded() -> None:

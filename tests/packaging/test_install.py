@@ -38,6 +38,7 @@ from ovnloom.sdk.workloads import DEPLOYMENTS, Deployment
 from tests.functional.apiserver import ADMIN, GO_ENVIRONMENT, ApiServer, binary
 from tests.packaging.box import wait_for
 from tests.packaging.chart import CHART, Manifest, find, helm, parsed
+from tests.plugins import test_beside_another_cni_plugin as beside
 from tests.plugins.egressgateway import objects as egress
 from tests.plugins.natgateway import objects as nat
 from tests.plugins.vpc.objects import manifest
@@ -534,6 +535,20 @@ def test_the_controller_writes_nat_gateways_without_privileges(installed: Cluste
     before_upgrade = json.loads(json.dumps(made).replace(ours["image"], "ovnloom:older"))
     installed.request("POST", f"{workloads}?fieldManager=ovnloom", before_upgrade)
     assert installed.apply_workload(token, made) == installed.attempt(token, "DELETE", path) == ""
+
+
+def test_the_controller_may_make_workloads_in_secondary_networks(installed: Cluster) -> None:
+    token, controller = installed.pod("controller6", "ovn", "n1"), beside.tenant()
+    out = egress.gateway(internalSubnet="tenant", internalIPs=["10.0.3.41"], policies=[{"subnets": ["tenant"]}])
+    out["metadata"]["namespace"] = "kube-system"
+    controller.apply(beside.DEFINITION, manifest("VpcDns", "beside", vpc="blue", subnet="tenant"), out)
+    made = [write.body for write in controller.writes if write.key.resource == DEPLOYMENTS.resource and write.verb == "create"]
+    assert len(made) == 2
+    path = "/apis/apps/v1/namespaces/kube-system/deployments?dryRun=All"
+    for deployment in made:
+        foreign = merged(deployment, {"spec": {"template": {"metadata": {"annotations": {"ovn.kubernetes.io/port_security": "false"}}}}})
+        wait_for(lambda foreign=foreign: "annotations" in installed.attempt(token, "POST", path, foreign))  # type: ignore[misc]
+        assert installed.attempt(token, "POST", path, deployment) == ""
 
 
 def test_the_controller_changes_only_what_is_ours_on_pods_nodes_and_namespaces(installed: Cluster) -> None:

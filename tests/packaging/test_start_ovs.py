@@ -184,6 +184,17 @@ def test_the_next_pod_takes_over(registered: Node) -> None:
     assert "ovn-encap-ip=198.51.100.1,198.51.100.9" in registered.vsctl("get", "Open_vSwitch", ".", "external_ids")
 
 
+@pytest.mark.on_demand
+def test_the_next_pod_keeps_the_address_that_the_agent_has_chosen(registered: Node) -> None:
+    chosen = ('external_ids:ovn-encap-ip="2001:db8::1"', "external_ids:ovnloom-configured-encap-ip=198.51.100.77")
+    registered.vsctl("set", "Open_vSwitch", ".", *chosen)
+    registered.end()
+    registered.start()
+    registered.wait_ready()
+    ids = registered.vsctl("get", "Open_vSwitch", ".", "external_ids")
+    assert "ovn-encap-ip=2001:db8::1," in ids and "ovnloom-configured-encap-ip=198.51.100.1" in ids
+
+
 def test_tunnels_end_at_an_address_that_stays(node: Node) -> None:
     """Linux lists the newest IPv6 address first: one of the privacy extensions, or a virtual one."""
     node.box.shell("""

@@ -353,6 +353,7 @@
 - dhcp
 - egressgateway
 - encryption
+- externalvpc
 - flows
 - gateway
 - interconnect

@@ -368,11 +368,13 @@ capabilities: {drop: [ALL]}
 {{- $names := dict "interface" $vlan.VLAN_INTERFACE_NAME "providerNetwork" $vlan.PROVIDER_NAME "vlan" $vlan.VLAN_NAME -}}
 {{- $_ := set $networks "underlay" (merge $names (dict "id" (int $vlan.VLAN_ID) "exchangeLinkName" .Values.networking.EXCHANGE_LINK_NAME)) -}}
 {{- end -}}
+{{- if .Values.func.ENABLE_OVN_LB_PREFER_LOCAL }}{{ $_ := set $networks "underlay" (set ($networks.underlay | default dict) "keepClientAddress" true) }}{{ end -}}
 {{- with .Values.func.NP_ENFORCEMENT }}{{ $_ := set $networks "acl" (dict "enforcement" .) }}{{ end -}}
 {{- if eq (toString .Values.func.ENABLE_NP) "false" }}{{ $_ := set $networks "acl" (set ($networks.acl | default dict) "networkPolicies" false) }}{{ end -}}
 {{- with .Values.networking.NODE_LOCAL_DNS_IP }}{{ $_ := set $networks.node "localDns" (compact (splitList "," (nospace .))) }}{{ end -}}
 {{- $nodes := .Values.nodes | default dict -}}
 {{- if or $nodes.nodeSelector $nodes.tolerations $nodes.affinity }}{{ $_ := set $networks.node "someExcluded" true }}{{ end -}}
+{{- if .Values.networking.ENABLE_ECMP }}{{ $_ := set $networks "gateway" (dict "ecmp" true) }}{{ end -}}
 {{- with .Values.networking.MTU }}{{ $_ := set $networks "dhcp" (dict "mtu" (int .)) }}{{ end -}}
 {{- $_ := set $networks "mirror" (dict "all" .Values.debug.ENABLE_MIRROR "interface" .Values.debug.MIRROR_IFACE) -}}
 {{- $image := dict "image" (include "ovnloom.image" .) "imagePullPolicy" .Values.image.pullPolicy -}}

@@ -2,6 +2,7 @@
 {{- define "ovnloom.wantedPlugins" -}}
 {{- $more := deepCopy (.Values.config.morePlugins | default dict) -}}{{- $list := list -}}
 {{- if and .Values.func.ENABLE_IC (not (hasKey $more "interconnect")) }}{{ $_ := set $more "interconnect" dict }}{{ end -}}
+{{- if and .Values.func.ENABLE_EXTERNAL_VPC (not (hasKey $more "externalvpc")) }}{{ $_ := set $more "externalvpc" dict }}{{ end -}}
 {{- range .Values.config.plugins -}}
 {{- $entry := kindIs "string" . | ternary (dict . dict) . -}}{{- $name := first (keys $entry) -}}
 {{- if hasKey $more $name -}}
@@ -19,13 +20,6 @@
 {{- if eq (toString .Values.func.ENABLE_LB) "false" }}
 {{- range list "service" "nat" "loadbalancer" "vpcdns" }}
 {{ . }}: func.ENABLE_LB is false, and it needs OVN's load balancers
-{{- end }}
-{{- end }}
-{{- if or .Values.cni_conf.NON_PRIMARY_CNI (.Values.config.cluster | default dict).nonPrimaryCni }}
-{{- range list "loadbalancer" "vpcdns" "egressgateway" }}
-{{- if or (eq . "egressgateway") (ne (toString $.Values.func.ENABLE_LB) "false") }}
-{{ . }}: it needs the default network of Pods, which with cni_conf.NON_PRIMARY_CNI is the other CNI plugin's
-{{- end }}
 {{- end }}
 {{- end }}
 {{- end }}

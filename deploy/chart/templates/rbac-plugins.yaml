@@ -162,6 +162,31 @@ subjects:
 - kind: ServiceAccount
   name: ovn
   namespace: '{{ .Values.namespace }}'
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRole
+metadata:
+  name: system:ovn:externalvpc
+rules:
+- apiGroups:
+  - kubeovn.io
+  resources:
+  - vpcs
+  verbs:
+  - delete
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRoleBinding
+metadata:
+  name: system:ovn:externalvpc
+roleRef:
+  apiGroup: rbac.authorization.k8s.io
+  kind: ClusterRole
+  name: system:ovn:externalvpc
+subjects:
+- kind: ServiceAccount
+  name: ovn
+  namespace: '{{ .Values.namespace }}'
 {{- if include "ovnloom.enabled" (list . "interconnect") }}
 ---
 apiVersion: rbac.authorization.k8s.io/v1
@@ -1063,6 +1088,14 @@ rules:
   - vpc-dnses/status
   verbs:
   - patch
+- apiGroups:
+  - k8s.cni.cncf.io
+  resources:
+  - network-attachment-definitions
+  verbs:
+  - get
+  - list
+  - watch
 - apiGroups:
   - kubeovn.io
   resources:

@@ -83,8 +83,8 @@ spec:
     - expression: >-
         variables.noNewSpec || !variables.dns || (object.spec.replicas <= 20 && !has(variables.pod.tolerations) &&
         variables.labels.all(key, key in ["app", "k8s-app"] && variables.labels[key].startsWith("vpc-dns")) &&
-        variables.annotations.all(key, key.startsWith("ovnloom.io/corefile") ||
-        key in ["ovn.kubernetes.io/logical_switch", "kubectl.kubernetes.io/restartedAt"]) &&
+        variables.annotations.all(key, key.startsWith("ovnloom.io/corefile") || key.endsWith("ovn.kubernetes.io/logical_switch") ||
+        key.endsWith(".ovn.kubernetes.io/routes") || key in ["k8s.v1.cni.cncf.io/networks", "kubectl.kubernetes.io/restartedAt"]) &&
         variables.pod.containers.all(c, !c.?readinessProbe.?httpGet.?host.hasValue() && !c.?readinessProbe.?tcpSocket.?host.hasValue()))
       message: a DNS server has at most 20 Pods, with no tolerations, and no labels, annotations and probes but its own
     - expression: >-
@@ -97,7 +97,8 @@ spec:
         variables.noNewSpec || !variables.egress || (object.spec.replicas <= 10 &&
         variables.labels.all(key, key in ["app", "ovn.kubernetes.io/vpc-egress-gateway"]) && variables.labels.?app.orValue("") == "vpc-egress-gateway" &&
         variables.annotations.all(key, key.startsWith("ovnloom.io/") || key.endsWith(".kubernetes.io/ip_pool") ||
-        key in ["ovn.kubernetes.io/logical_switch", "ovn.kubernetes.io/generate-hash", "k8s.v1.cni.cncf.io/networks", "kubectl.kubernetes.io/restartedAt"]) &&
+        key.endsWith("ovn.kubernetes.io/logical_switch") ||
+        key in ["ovn.kubernetes.io/generate-hash", "k8s.v1.cni.cncf.io/networks", "v1.multus-cni.io/default-network", "kubectl.kubernetes.io/restartedAt"]) &&
         size(variables.pod.containers) == 1 && variables.pod.containers.all(c, !has(c.args) &&
         c.?volumeMounts.orValue([]).all(mount, mount.mountPath in ["/etc/gateway", "/var/run/frr"]) &&
         (!has(c.readinessProbe) || c.readinessProbe.?exec.?command.orValue([]) == ["/kube-ovn/start-frr.sh", "ready"])))

@@ -88,16 +88,21 @@ make_database_file() {
   [ "$(ovsdb-tool needs-conversion $C/conf.db $SCHEMA)" = no ] || ovsdb-tool convert $C/conf.db $SCHEMA || log "$C/conf.db keeps its older schema"
 }
 configure_database() {
-  local ends=$ENCAP_IP default_end=() held
+  local first=$ENCAP_IP ends more=() held
   [ "${TUNNEL_TYPE:-geneve}" != vxlan ] || log "TUNNEL_TYPE is vxlan: OVN then has room for 2047 ports in each Subnet, and pods beyond get no network; geneve has room for 32767"
+  held=$(vsctl --if-exists get Open_vSwitch . external_ids:ovn-encap-ip | tr -d '"')
+  if vsctl get Open_vSwitch . external_ids:ovnloom-configured-encap-ip >/dev/null 2>&1; then # the Node's annotation names another device
+    first=${held%%,*}
+    more+=(external_ids:ovnloom-configured-encap-ip="\"$ENCAP_IP\"")
+  fi
+  ends=$first
   if vsctl get Open_vSwitch . external_ids:ovn-encap-ip-default >/dev/null 2>&1; then # the agent has added addresses of further networks
-    held=$(vsctl get Open_vSwitch . external_ids:ovn-encap-ip | tr -d '"')
     [[ $held != *,* ]] || ends+=,${held#*,}
-    default_end=(external_ids:ovn-encap-ip-default="\"$ENCAP_IP\"")
+    more+=(external_ids:ovn-encap-ip-default="\"$first\"")
   fi
   vsctl set Open_vSwitch . ovs_version="$(sed -n '1s/.* //p' <<<"$SWITCH_VERSION")" db_version="$(ovsdb-tool db-version $C/conf.db)" \
     external_ids:system-id="$(cat $C/system-id.conf)" external_ids:hostname="$NODE_NAME" \
-    external_ids:ovn-remote="\"$(southbound)\"" external_ids:ovn-encap-type="${TUNNEL_TYPE:-geneve}" external_ids:ovn-encap-ip="\"$ends\"" "${default_end[@]}" \
+    external_ids:ovn-remote="\"$(southbound)\"" external_ids:ovn-encap-type="${TUNNEL_TYPE:-geneve}" external_ids:ovn-encap-ip="\"$ends\"" "${more[@]}" \
     external_ids:ovn-bridge-datapath-type="$DATAPATH_TYPE" external_ids:ovn-remote-probe-interval="${OVN_REMOTE_PROBE_INTERVAL:-10000}" \
     external_ids:ovn-openflow-probe-interval="${OVN_REMOTE_OPENFLOW_INTERVAL:-180}" external_ids:ovn-monitor-all=true &&
     vsctl --may-exist add-br br-int -- set Bridge br-int datapath_type="$DATAPATH_TYPE" fail_mode=secure external_ids:vendor=kube-ovn &&

@@ -201,9 +201,9 @@ async def what_kube_ovns_manual_has_people_write(apiserver: ApiServer, asked: li
         assert not asked
         [dns] = await warned("POST", maps, {"name": "vpc-dns-config"})
         assert "vpc-dns-config: is not supported by this version, and ignored; DNS servers of Vpcs need the plugin vpcdns" in dns
-        tunnels = {"name": "noted", "annotations": {"ovn.kubernetes.io/tunnel_interface": "eth2"}}
+        tunnels = {"name": "noted", "annotations": {"ovn.kubernetes.io/tunnel_interfaces": "eth2"}}
         [ignored] = await warned("PUT", f"{nodes}/noted", tunnels)
-        assert "tunnel_interface: 'eth2' is not supported by this version" in ignored
+        assert "ovn.kubernetes.io/tunnel_interface" in ignored.partition("tunnel_interfaces")[2], "it names the right spelling"
         asked.clear()
         assert not await warned("PUT", f"{nodes}/noted", tunnels) and not asked
     finally:

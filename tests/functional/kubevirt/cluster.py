@@ -67,8 +67,8 @@ class Cluster(ControlPlane):
         self.stack, self.nodes, self._controller = stack, dict[str, Node](), AsyncExitStack()
         stack.push_async_callback(self.stop_controller)
 
-    async def start_controller(self) -> None:
-        await self._controller.enter_async_context(self.controller())
+    async def start_controller(self, *enabled: str | dict[str, Any]) -> None:
+        await self._controller.enter_async_context(self.controller(*enabled))
 
     async def stop_controller(self) -> None:
         await self._controller.aclose()

@@ -11,6 +11,11 @@ from ovnloom.core.kube.kinds import NODES, PODS, SUBNETS
 from ovnloom.core.kube.names import ALLOCATED
 from ovnloom.plugins.gateway.north_gateway import ROUTERS
 from ovnloom.plugins.gateway.plugin import MAX_ECMP, GatewayPlugin
+from ovnloom.plugins.gateway.settings import GatewayConfig
+from ovnloom.plugins.node.plugin import NodePlugin
+from ovnloom.plugins.subnet.plugin import SubnetPlugin
+from ovnloom.plugins.vpc.plugin import VpcPlugin
+from ovnloom.sdk import ClusterConfig
 from ovnloom.sdk.testing import FakeCluster, pod
 from tests.plugins.gateway.conftest import node, subnet
 
@@ -88,6 +93,12 @@ def test_with_ecmp_each_has_its_share_and_the_next_one_stands_by(cluster: FakeCl
     cluster.apply(node(2, ready="Unknown"))
     assert order(cluster, "exit@web@n2") == ["c3", "c1", "c2"]
     assert cluster.rows("Logical_Router_Policy")[OUT]["nexthops"] == hops, "connections by the others must stay where they are"
+
+
+def test_the_setting_ecmp_counts_for_every_centralized_subnet() -> None:
+    cluster = FakeCluster(VpcPlugin, SubnetPlugin, NodePlugin, GatewayPlugin(GatewayConfig(ecmp=True), ClusterConfig()))
+    cluster.apply(node(1), node(2), subnet(gatewayNode="n1,n2", enableEcmp=False))
+    assert len(cluster.rows("Logical_Router_Policy")[OUT]["nexthops"]) == 2 and not status(cluster).get("activateGateway")
 
 
 def test_a_gateway_that_is_misspelt_leaves_the_way_out_as_it_was(cluster: FakeCluster) -> None:

@@ -1,0 +1,2 @@
+controller:
+  - {apiGroups: [kubeovn.io], resources: [vpcs], verbs: [delete]}  # those whose router has gone

@@ -1,0 +1,7 @@
+from __future__ import annotations
+
+from tests.functional.ovn_server import ovn
+from tests.thorough import FULL
+
+__all__ = ["ovn"]
+collect_ignore = [] if FULL else ["test_neutron.py"]  # it installs Neutron, which takes minutes
