@@ -113,6 +113,8 @@ PARTS = (
     *split(Part("takeover", files("upgrade", "from_kube_ovn"), needs=OF_KUBE_OVN), takeover_interrupted="interrupted or middle"),
     Part("takeover-kernel", files("upgrade", "kernel_takeover"), needs=OF_KUBE_OVN[:2]),
     Part("addons", files("addons", "metallb", "local_dns", "virtual_machine"), cluster=CONTAINERS),
+    Part("kubevirt", files("addons", "kubevirt_itself"), cluster=CONTAINERS, needs=("OVNLOOM_KUBEVIRT", "OVNLOOM_MULTUS")),
+    Part("harvester", files("upgrade", "harvester"), needs=("OVNLOOM_MULTUS",)),
     Part("cilium", (*files("addons", "cilium_on_a_node"), *CILIUM), keyword="not kernels", cluster=CONTAINERS),
     Part("cilium-kernel", CILIUM, keyword="kernels", cluster=MIXED),
     *split(

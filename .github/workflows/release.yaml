@@ -70,8 +70,8 @@ jobs:
       - run: apt-get update && apt-get install -y git ca-certificates curl && git config --system safe.directory "$GITHUB_WORKSPACE"
       - uses: actions/checkout@v5
         with: {persist-credentials: false, fetch-depth: 0}  # upgrade tests build earlier commits
-      - name: Fetch Kube-OVN and Multus
-        if: startsWith(matrix.part, 'takeover')
+      - name: Fetch Kube-OVN, Multus and KubeVirt
+        if: startsWith(matrix.part, 'takeover') || matrix.part == 'kubevirt' || matrix.part == 'harvester'
         env: {BUNDLE: "${{ vars.KUBE_OVN_BUNDLE }}"}
         run: |
           mkdir /cache/kube-ovn
@@ -80,6 +80,7 @@ jobs:
             echo OVNLOOM_KUBE_OVN_CHART=/cache/kube-ovn/chart
             echo "OVNLOOM_KUBE_OVN_IMAGES=$(find /cache/kube-ovn/images -type f | paste -sd:)"
             echo OVNLOOM_MULTUS=/cache/kube-ovn/multus
+            echo OVNLOOM_KUBEVIRT=/cache/kube-ovn/kubevirt
           } >>"$GITHUB_ENV"
       - uses: actions/download-artifact@v4
         with: {name: dist, path: /cache/dist}
