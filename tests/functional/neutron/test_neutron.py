@@ -37,7 +37,8 @@ def rows_of_neutron(ovn: Ovn) -> dict[str, dict[str, Any]]:
         listing = json.loads(ovn.nbctl("--format=json", "list", table))
         for values in listing["data"]:
             row = dict(zip(listing["headings"], values, strict=True))
-            if "neutron" in json.dumps([row["external_ids"], row.get("name")]) and "ovnloom" not in json.dumps(row["external_ids"]):
+            marks = json.dumps([row["external_ids"], row.get("name")])
+            if "neutron" in marks and "kube-ovn" not in marks and "ovnloom" not in marks:
                 rows[row["_uuid"][1]] = {column: value for column, value in row.items() if column not in VOLATILE}
     return rows
 
