@@ -4,13 +4,14 @@ from __future__ import annotations
 
 import json
 import os
+import shutil
 from collections.abc import Iterator
 from contextlib import ExitStack, contextmanager
 from functools import partial
 from pathlib import Path
+from tempfile import TemporaryDirectory
 
 from ovnloom.sandbox import pki
-from ovnloom.sandbox.command import run
 from tests.e2e.cluster import SYSTEM, Cluster, crd_spec
 
 PROGRAM = os.environ.get("OVNLOOM_MULTUS", "")
@@ -66,7 +67,10 @@ def _install(cluster: Cluster, node: str, kubeconfig: str) -> None:
     """The runtime uses the first file by name. The one that was first so far stays the default network."""
     first = min(name for name in cluster.on(node, "ls", FOLDER).split() if name.endswith((".conf", ".conflist")))
     config = {"cniVersion": "1.0.0", "name": "multus", "type": "multus", "kubeconfig": KUBECONFIG, "clusterNetwork": f"{FOLDER}/{first}"}
-    run(["sh", "-c", 'exec "$@" <"$0"', str(Path(PROGRAM).resolve()), *cluster.on_argv(node, "sh", "-c", f"cat >{BINARY}")])
-    cluster.on(node, "chmod", "+x", BINARY)
+    with TemporaryDirectory(dir=cluster.plan.cache.images) as shared:
+        shutil.copyfile(PROGRAM, Path(shared, "multus"))
+        cluster.on(node, "install", "-D", f"/images/{Path(shared).name}/multus", BINARY)
+    if node in cluster.plan.machines:
+        cluster.on(node, "ln", "-sf", BINARY, "/usr/lib/cni/")  # where Debian's containerd looks
     for path, text in ((KUBECONFIG, kubeconfig), (CONFIG, json.dumps(config | {"capabilities": {"portMappings": True}}))):
         cluster.on(node, "sh", "-c", f"cat >{path}.new && mv {path}.new {path}", stdin=text)

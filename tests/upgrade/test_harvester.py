@@ -64,8 +64,9 @@ def cluster() -> Iterator[Cluster]:
         sandbox = plan.folder / "sandbox-values.yaml"
         sandbox.write_text(json.dumps({"ipv4": {"SVC_CIDR": plan.services}}))
         install.helm(plan, VALUES, sandbox)
+        install.wait_rollout(plan)
         install.apply_manifests(plan)
-        cluster.steady()
+        install.wait_pods(plan)
         with multus(cluster):
             cluster.create(*NETWORK)
             yield cluster
@@ -94,18 +95,17 @@ def service(name: str, **spec: object) -> Json:
     return {"apiVersion": "v1", "kind": "Service", "metadata": {"name": name, "namespace": "default"}, "spec": fields}
 
 
-def test_vxlan_tunnels_move_to_the_annotated_nic(cluster: Cluster, client: Pod) -> None:
-    def tunnel_ends() -> set[str]:
-        return set(cluster.southbound("--columns=ip", "find", "Encap", "type=vxlan").split())
-
-    before = tunnel_ends()
-    assert cluster.source(client, WEB) == CLIENT
-    cluster.kubectl("annotate", "node", "--all", f"{TUNNEL_INTERFACE}=eth0")
-    cluster.eventually(lambda: len(tunnel_ends() - before) == len(cluster.plan.nodes), "tunnels on eth0")
-    cluster.kubectl("annotate", "node", "--all", f"{TUNNEL_INTERFACE}-")
-    cluster.eventually(lambda: tunnel_ends() == before, "tunnels on the configured NIC")
+def test_vxlan_tunnels_stay_on_the_only_nic_that_the_userspace_datapath_can_use(cluster: Cluster, client: Pod) -> None:
+    """tests/agent/test_tunnel_link.py moves them on the kernel's datapath."""
+    before = set(cluster.southbound("--columns=ip", "find", "Encap", "type=vxlan").split())
+    assert len(before) == len(cluster.plan.nodes)
+    cluster.kubectl("annotate", "node", "node1", f"{TUNNEL_INTERFACE}=eth1")
+    cluster.kubectl("annotate", "node", "node2", f"{TUNNEL_INTERFACE}=eth0")
+    assert "not through eth0" in cluster.warning("", "node2", "TunnelInterfaceUnusable")
     cluster.settle()
+    assert set(cluster.southbound("--columns=ip", "find", "Encap", "type=vxlan").split()) == before
     assert cluster.source(client, WEB) == CLIENT
+    cluster.kubectl("annotate", "node", "node2", "--overwrite", f"{TUNNEL_INTERFACE}=eth1")
 
 
 def test_a_service_leads_to_the_secondary_interface(cluster: Cluster, client: Pod) -> None:
@@ -134,7 +134,8 @@ def test_a_nat_gateway_translates_both_ways(cluster: Cluster, client: Pod) -> No
 
 
 def test_an_egress_gateway_translates(cluster: Cluster, client: Pod) -> None:
-    spec = {"vpc": VPC, "internalSubnet": "inside", "externalSubnet": "outside", "policies": [{"snat": True, "subnets": ["inside"]}]}
+    spec = {"vpc": VPC, "internalSubnet": "inside", "externalSubnet": "outside"}
+    spec["selectors"] = [{"podSelector": {"matchLabels": {"pod": "client"}}}]
     gateway = custom("VpcEgressGateway", "out", **spec, internalIPs=["172.20.10.41"], externalIPs=[EGRESS_IP])
     gateway["metadata"]["namespace"] = "default"
     cluster.kubectl("annotate", "namespace", "default", f"{ALLOW_ANY_SENDER}=true")
