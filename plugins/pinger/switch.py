@@ -118,7 +118,10 @@ class Sockets:
     async def _tables(self, columns: Sequence[str]) -> tuple[dict[str, Any], list[dict[str, Any]]]:
         asked = [select("Open_vSwitch", _ROOT), select("Interface", columns)]
         root, interfaces = await transact(f"unix:{self.folder}/db.sock", "Open_vSwitch", asked, None)
-        return next(rows(root)), list(rows(interfaces))
+        switch = next(rows(root), None)
+        if switch is None:
+            raise ConnectionError("its database is not initialised yet")
+        return switch, list(rows(interfaces))
 
     async def _ask(self, folder: Path, daemon: str, *command: str) -> str:
         try:

@@ -12,7 +12,7 @@ from prometheus_client import CollectorRegistry
 
 from ovnloom.plugins.pinger.agent import tell
 from ovnloom.plugins.pinger.commands import Options, Pinger
-from ovnloom.plugins.pinger.switch import QUESTIONS, Sockets, Told, sockets, telling_folder
+from ovnloom.plugins.pinger.switch import QUESTIONS, SERVER, Sockets, Told, sockets, telling_folder
 from tests.agent.conftest import a_node
 from tests.agent.node import Node
 from tests.agent.test_on_a_node import eventually
@@ -51,3 +51,11 @@ async def test_the_pinger_needs_no_socket_of_the_switch(a_node: Node, tmp_path: 
     assert all(map(math.isnan, up_and_down())), "nobody knows"
     page = b"".join(await pinger.text())
     assert b"kube_ovn_failed_req_count{" in page and b"kube_ovn_ovs_status{" not in page
+
+
+async def test_a_database_without_its_first_row_is_a_fault(a_node: Node, tmp_path: Path) -> None:
+    """A new node has such a database between the start of ovsdb-server and ``ovs-vsctl init``."""
+    (tmp_path / "openvswitch").symlink_to(a_node.home)
+    a_node.run("ovsdb-client", "transact", a_node.endpoint, '["Open_vSwitch", {"op": "delete", "table": "Open_vSwitch", "where": []}]')
+    reading = await Sockets(tmp_path).reading()
+    assert reading.faults[SERVER] == "its database is not initialised yet"
