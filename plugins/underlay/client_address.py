@@ -113,6 +113,8 @@ def flows(addresses: Collection[net.Address], host_ports: Collection[int]) -> It
             remember = openflow.set_field("ct_mark", port) + openflow.move("eth_src", "ct_label", _MAC_BITS)
             request = {"in_port": port, "eth_type": ethertype, destination: address.value, **_UNTAGGED}
             yield Flow(COOKIE, 200, request, openflow.ct_commit(_ZONE, remember) + normal)
+            # If the node only routed the request, the reply that it passes on still has the Pod's address, and must not come back to it.
+            yield Flow(COOKIE, 150, {"in_port": port, "eth_type": ethertype, source: address.value}, normal)
     for port in host_ports:
         reply: Match = {"ct_state": _REPLY, "ct_mark": port}
         to_node = openflow.move("ct_label", "eth_dst", _MAC_BITS) + openflow.output(port)

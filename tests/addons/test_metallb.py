@@ -14,7 +14,7 @@ from ovnloom.sandbox import addons, datacentre
 from ovnloom.sandbox.command import run
 from ovnloom.sandbox.plan import OUTSIDE, bracketed, in_vlan, management, number_of
 from ovnloom.sdk.names import EXTERNAL_SUBNET, LOAD_BALANCER_CLASS
-from tests.addons.helpers import applied, custom, example, server
+from tests.addons.helpers import applied, custom, example, server, upgrade
 from tests.e2e.cluster import PORT, Cluster, Json, curl, subnet_spec
 from tests.functional.speaker.routers import Bird, remove, root
 
@@ -113,6 +113,8 @@ def wire(cluster: Cluster) -> Iterator[None]:
         cluster.on(node, "sh", "-ec", f"ip address add {v4}/24 dev eth2; ip address add {v6}/64 dev eth2 nodad")
     with applied(cluster, custom("ProviderNetwork", "net1", defaultInterface="eth2"), custom("Vlan", "flat", id=0, provider="net1")):
         cluster.wait("condition=Ready", "provider-network/net1")
+        cluster.kubectl("-n", METALLB, "rollout", "restart", "daemonset/speaker")  # limitation metallb-late-interface
+        cluster.kubectl("-n", METALLB, "rollout", "status", "daemonset/speaker", "--timeout=180s")
         yield
     cluster.delete("provider-network", "net1")
     for node in addresses:
@@ -137,6 +139,34 @@ def test_l2_in_a_subnet_on_a_vlan(cluster: Cluster, namespace: str, wire: None) 
         for address in (*wired, *everywhere):
             assert cluster.hostname(neighbour, address, 80) == "wired"
         cluster.delete("service,pod", "--all", namespace=namespace)
+    cluster.delete("subnet", "wire")
+
+
+@pytest.fixture
+def prefer_local(cluster: Cluster) -> Iterator[None]:
+    upgrade(cluster, {"func": {"ENABLE_OVN_LB_PREFER_LOCAL": True}})
+    yield
+    upgrade(cluster, {})
+
+
+def test_pods_on_a_vlan_see_the_client_if_the_chart_says_so(cluster: Cluster, namespace: str, wire: None, prefer_local: None) -> None:
+    host, clients = "untagged", ["172.28.0.253", "fd00:172:28::253"]
+    with applied(cluster, example(PAGE, "enableExternalLBAddress")):
+        cluster.wait("condition=Ready", "subnet/wire")
+        [neighbour] = cluster.run_pods(namespace, server(namespace, "neighbour", "node1", "wire"))
+        cluster.run_pods(namespace, server(namespace, "wired", "node2", "wire"))
+        addresses = expose(cluster, namespace, "wired", "Local")
+        assert [seen_from(cluster, host, address) for address in addresses] == clients
+        for address in addresses:
+            assert cluster.hostname(neighbour, address, 80) == "wired"
+
+        cluster.delete("pod", "wired", namespace=namespace)
+        cluster.run_pods(namespace, server(namespace, "wired", "node3", "wire"))
+        cluster.settle(namespace)
+        assert [seen_from(cluster, host, address) for address in addresses] == clients
+        assert not cluster.all("events", namespace, "--field-selector=reason=ServedInPart")
+        cluster.delete("service,pod", "--all", namespace=namespace)
+    cluster.delete("subnet", "wire")
 
 
 def test_each_service_has_one_load_balancer(cluster: Cluster, namespace: str, wire: None) -> None:

@@ -121,3 +121,12 @@ async def test_the_pod_sees_the_client_while_its_subnet_says_so(site: tuple[Live
         for family in (0, 1):
             assert await ask(router, ANNOUNCED[family], source=FAR[family]) == NODE[family]
     assert "cookie=0x6f" not in live.bed.node.run("ovs-ofctl", "dump-flows", f"unix:{live.bed.node.home}/br-net1.mgmt")
+
+
+async def test_the_node_passes_on_replies_that_it_did_not_translate(site: tuple[LiveCluster, str]) -> None:
+    """OVN translates the announced address for a Pod on the VLAN, and leaves the frame addressed to the node that announces it."""
+    live, router = site
+    async with listening(live.spaces["web"]):
+        for family in (0, 1):
+            sh("ip", "-n", Path(router).name, "route", "add", POD[family], "via", NODE[family])
+            assert await ask(router, POD[family], source=ROUTER[family]) == ROUTER[family]
