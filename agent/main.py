@@ -44,6 +44,7 @@ from ovnloom.agent.pods.pod_ports import PodPorts
 from ovnloom.agent.pods.request import CONFIGURATION, FAILED, TRY_AGAIN, CniError, Request
 from ovnloom.agent.runtime import conflist, server
 from ovnloom.agent.runtime.attach import Attaching
+from ovnloom.agent.runtime.cilium import ChainedCilium
 from ovnloom.agent.runtime.cni import CniHandler
 from ovnloom.agent.runtime.cni_findings import CniFindings
 from ovnloom.agent.runtime.gateways import Gateways
@@ -189,6 +190,7 @@ class Agent:
             applied=self._applied_for,
             get_pod=self._get_pod,
             networks=self.pod_networks,
+            cilium=ChainedCilium(Path(options.conf_dir), self._warn_of_pod),
             metrics=self._metrics,
             timeout=options.timeout,
         )
@@ -314,7 +316,10 @@ class Agent:
         self.events.warn(PODS, pod, "PluginFailed", message)
 
     def _gateway_stays(self, attachment: PublishedAttachment, message: str) -> None:
-        self.events.warn(PODS, attachment.pod, "GatewayNotChanged", message)
+        self._warn_of_pod(attachment.pod, "GatewayNotChanged", message)
+
+    def _warn_of_pod(self, pod: Pod, reason: str, message: str) -> None:
+        self.events.warn(PODS, pod, reason, message)
 
     def _worker_failed(self, failure: Failure) -> None:
         self._warn_of_node(failure.reason, failure.message)

@@ -44,6 +44,7 @@ from ovnloom.agent.pods.request import (
 )
 from ovnloom.agent.pods.veth import PodInterface, host_end
 from ovnloom.agent.runtime import gateways, result
+from ovnloom.agent.runtime.cilium import ChainedCilium
 from ovnloom.core.base.errors import shown
 from ovnloom.core.base.wait import Signal
 from ovnloom.core.desired.host import BRIDGE, Route
@@ -113,6 +114,7 @@ class Attaching:
         applied: Callable[[str], Awaitable[None]],
         get_pod: Callable[[str, str], Awaitable[Pod | None]],
         networks: PodNetworks,
+        cilium: ChainedCilium,
         metrics: CniMetrics,
         timeout: float = 200.0,
     ) -> None:
@@ -121,7 +123,7 @@ class Attaching:
         self._ip_objects, self._routes, self._get_pod, self._timeout = ip_objects, routes, get_pod, timeout
         self._mtu, self._port_ids, self._applied = mtu, port_ids, applied
         self._adding: dict[_Progress, Request] = {}
-        self._metrics, self._networks = metrics, networks
+        self._metrics, self._networks, self._cilium = metrics, networks, cilium
         pods_changed.listen(self._cancel_obsolete)
 
     async def add(self, request: Request) -> bytes:
@@ -211,6 +213,7 @@ class Attaching:
         await self._ports.remove([pod_interface.host])  # of an earlier ADD: the userspace datapath would go on reading its device
         undo.push("veth", lambda: netns.in_thread(lambda: veth.delete(pod_interface.host)))
         await netns.in_thread(lambda: veth.create(pod_interface, namespace))
+        await self._cilium.prepare(attachment.pod, pod_interface)
         progress.waiting_for = f"the IP object {attachment.port}, by which the controller says what {attachment.name} has"
         ip = await self._ip_objects.wait_for(attachment.port, lambda ip: ip if attachment.confirmed_by(ip) else None)
         inside = asyncio.create_task(netns.inside(namespace, lambda: veth.configure(pod_interface)))

@@ -219,7 +219,7 @@ def test_cilium_is_chained_behind_us_or_first(installed: Cluster) -> None:
         assert "at '/cni_conf/CNI_CONFIG_PRIORITY': '01' comes before Cilium's 05-cilium.conflist" in said("--is-upgrade")
         assert "--conf-priority=10" in said("--set-string", "cni_conf.CNI_CONFIG_PRIORITY=10")
         chained = "cni_conf.CNI_CONFIG_PRIORITY=10,networking.NET_STACK=dual_stack"
-        assert "IPv6 does not work in its pods" in installed.helm("upgrade", "ovnloom", str(CHART), "--dry-run=server", "--set", chained)
+        assert "IPv6 in its pods needs Linux 6.6" in installed.helm("upgrade", "ovnloom", str(CHART), "--dry-run=server", "--set", chained)
     finally:
         installed.request("DELETE", f"{daemons}/cilium")
         installed.request("DELETE", settings)
