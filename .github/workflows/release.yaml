@@ -71,7 +71,7 @@ jobs:
       - uses: actions/checkout@v5
         with: {persist-credentials: false, fetch-depth: 0}  # upgrade tests build earlier commits
       - name: Fetch Kube-OVN, Multus and KubeVirt
-        if: startsWith(matrix.part, 'takeover') || matrix.part == 'kubevirt' || matrix.part == 'harvester'
+        if: startsWith(matrix.part, 'takeover') || contains(fromJSON('["kubevirt", "harvester", "cozystack"]'), matrix.part)
         env: {BUNDLE: "${{ vars.KUBE_OVN_BUNDLE }}"}
         run: |
           mkdir /cache/kube-ovn
