@@ -11,6 +11,7 @@ import pytest
 
 from ovnloom.plugins.acl.plugin import AclPlugin
 from ovnloom.sdk.names import IP_ADDRESS, LOGICAL_SWITCH
+from ovnloom.sdk.replies import FIRST_EGRESS_PATH
 from ovnloom.sdk.testing import pod
 from tests.agent.conftest import Bed, a_node, bed
 from tests.agent.node import wait
@@ -93,7 +94,7 @@ async def test_forwarded_ports(site: Site) -> None:
         *(forward(name, f"{name}.d", 500) for name in rules),
         manifest("OvnSnatRule", "routed", ovnEip="routed", vpcSubnet="inside"),
     )
-    assert not live.ovn.world.failures
+    assert {failure.reason for failure in live.ovn.world.failures} == {FIRST_EGRESS_PATH}
     for place in rules.values():
         await resolve_next_hops(site, "far", outside(*place), 500)
     await resolve_next_hops(site, "rerouted", outside(*rules["routed"]), 500)

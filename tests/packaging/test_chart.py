@@ -439,6 +439,6 @@ def test_values_are_documented_by_the_schema(manifests: list[Manifest]) -> None:
     reference = {
         "NET_STACK", "ENABLE_SSL", "IFACE", "TUNNEL_TYPE", "PROBE_INTERVAL", "OVN_NORTHD_PROBE_INTERVAL", "OVN_NORTHD_N_THREADS",
         "OVN_REMOTE_PROBE_INTERVAL", "OVN_REMOTE_OPENFLOW_INTERVAL", "EXCLUDE_IPS", "DEFAULT_SUBNET", "DEFAULT_VPC", "NODE_SUBNET",
-        "EXTERNAL_GATEWAY_SWITCH", "NETWORK_TYPE", "EXCHANGE_LINK_NAME", "NODE_LOCAL_DNS_IP", "vlan",
+        "EXTERNAL_GATEWAY_SWITCH", "NETWORK_TYPE", "EXCHANGE_LINK_NAME", "NODE_LOCAL_DNS_IP", "ENABLE_ECMP", "vlan",
     }  # fmt: skip
     assert set(values["networking"]) == reference | ours
