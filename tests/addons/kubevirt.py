@@ -68,6 +68,8 @@ def manifest(namespace: str, binding: str, annotations: dict[str, str]) -> Json:
     template = machine["spec"]["template"]
     template["metadata"]["annotations"] |= annotations
     template["spec"]["domain"]["devices"]["interfaces"] = [{"name": "default", **BINDINGS[binding]}]
+    # With a limit KubeVirt migrates over one channel. With several, QEMU 10.0 may abort when its target dies (yank_unregister_instance).
+    template["spec"]["domain"]["resources"] = {"requests": {"cpu": "100m"}, "limits": {"cpu": "2"}}
     template["spec"]["volumes"][0]["containerDisk"]["imagePullPolicy"] = "IfNotPresent"  # the sandbox has no registry
     return machine
 
