@@ -112,6 +112,7 @@ PARTS = (
     Part("other-cni", files("upgrade", "from_another_cni")),
     *split(Part("takeover", files("upgrade", "from_kube_ovn"), needs=OF_KUBE_OVN), takeover_interrupted="interrupted or middle"),
     Part("takeover-kernel", files("upgrade", "kernel_takeover"), needs=OF_KUBE_OVN[:2]),
+    Part("takeover-kubevirt", files("upgrade", "takeover_with_a_machine"), needs=(*OF_KUBE_OVN[:2], "OVNLOOM_KUBEVIRT")),
     Part("addons", files("addons", "metallb", "local_dns", "virtual_machine"), cluster=CONTAINERS),
     Part("kubevirt", files("addons", "kubevirt_itself"), cluster=CONTAINERS, needs=("OVNLOOM_KUBEVIRT", "OVNLOOM_MULTUS")),
     Part("harvester", files("upgrade", "harvester"), needs=("OVNLOOM_MULTUS",)),
