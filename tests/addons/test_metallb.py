@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 import re
 import tempfile
 from collections.abc import Iterator
@@ -165,6 +166,25 @@ def test_pods_on_a_vlan_see_the_client_if_the_chart_says_so(cluster: Cluster, na
         cluster.settle(namespace)
         assert [seen_from(cluster, host, address) for address in addresses] == clients
         assert not cluster.all("events", namespace, "--field-selector=reason=ServedInPart")
+        cluster.delete("service,pod", "--all", namespace=namespace)
+    cluster.delete("subnet", "wire")
+
+
+@pytest.mark.parametrize("u2o", [False, True], ids=["plain", "u2o"])
+def test_pods_on_a_vlan_are_seen_from_any_node(cluster: Cluster, namespace: str, wire: None, prefer_local: None, u2o: bool) -> None:
+    """One node announces the address, another has an endpoint too, and the third has none."""
+    endpoints = [server(namespace, f"web-{node}", node, "wire") for node in ("node2", "node3")]
+    for endpoint in endpoints:
+        endpoint["metadata"]["labels"] = {"pod": "web"}
+    with applied(cluster, example(PAGE, "enableExternalLBAddress")):
+        cluster.kubectl("patch", "subnet", "wire", "--type=merge", "-p", json.dumps({"spec": {"u2oInterconnection": u2o}}))
+        cluster.wait("condition=Ready", "subnet/wire")
+        cluster.run_pods(namespace, *endpoints)
+        clients = cluster.run_pods(namespace, *(server(namespace, f"client-{node}", node, "wire") for node in cluster.plan.nodes))
+        addresses = expose(cluster, namespace, "web", "Local")
+        assert [seen_from(cluster, "untagged", address) for address in addresses] == ["172.28.0.253", "fd00:172:28::253"]
+        for client in clients:
+            assert [cluster.source(client, address, 80) for address in addresses] == list(client.addresses.values())
         cluster.delete("service,pod", "--all", namespace=namespace)
     cluster.delete("subnet", "wire")
 
