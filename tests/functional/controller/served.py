@@ -78,8 +78,14 @@ class Served:
             return self.replace(manifest)
 
     def delete(self, manifest: Manifest) -> None:
-        if manifest["kind"] != "Namespace":
+        """The object may be gone: the controller deletes IP objects with their owners, and releases what only waited for its users."""
+        if manifest["kind"] == "Namespace":
+            return
+        try:
             self._api.request("DELETE", self._path(manifest), AT_ONCE)
+        except urllib.error.HTTPError as error:
+            if error.code != 404:
+                raise
 
     def get(self, manifest: Manifest) -> Manifest | None:
         try:
@@ -122,11 +128,7 @@ class Served:
         if not self._applied:
             return
         for manifest in reversed(self._applied.values()):
-            try:
-                self.delete(manifest)
-            except urllib.error.HTTPError as error:
-                if error.code != 404:  # the controller deletes IP objects with their owners
-                    raise
+            self.delete(manifest)
         self.settle()
         self._applied.clear()
         self.stop()

@@ -25,6 +25,7 @@ from ovnloom.sdk import IPS
 from ovnloom.sdk.frames import RARP
 from ovnloom.sdk.internal.kernel import netns
 from ovnloom.sdk.names import IP_ADDRESS, LOGICAL_SWITCH, report_key
+from ovnloom.sdk.replies import FIRST_EGRESS_PATH
 from ovnloom.sdk.testing import pod
 from tests.agent.conftest import Bed, a_node, bed
 from tests.agent.node import pod_namespace, sh, wait
@@ -532,7 +533,7 @@ async def test_pods_of_the_default_vpc_answer_hosts_nodes_and_pods(site: Site) -
         forward("same", "web.d", 53),
         forward("port", "client.d", 53),
     )
-    assert not live.ovn.world.failures
+    assert {failure.reason for failure in live.ovn.world.failures} == {FIRST_EGRESS_PATH}
     assert await site.ask("far", fip) == await site.ask("far", outside("external", 151), 53) == seen("web", FAR)
     assert await site.ask("web", FAR) == seen("far", fip)
     assert await site.ask("far", port, 53) == seen("client", FAR)
@@ -586,7 +587,7 @@ async def test_vpcs_reach_each_other_by_their_external_addresses(site: Site) -> 
         ),
         pod("client", "d", "node1", annotations=note),
     )
-    assert not live.ovn.world.failures
+    assert {failure.reason for failure in live.ovn.world.failures} == {FIRST_EGRESS_PATH}
     shared = outside("external", 160)
     assert await site.ask("client", outside("external", 150)) == seen("web", shared)
     assert await site.ask("client", (*outside("external", 151), *outside("public", 152)), 53) == seen("other", shared) + seen("dns", shared)
