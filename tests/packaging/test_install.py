@@ -280,7 +280,8 @@ def test_helm_says_what_hairpins_from_the_vip_cost(installed: Cluster) -> None:
 
 @pytest.mark.parametrize(("datapath", "words"), [("system", "may need a retry"), ("netdev", "may be reset")])
 def test_helm_says_what_a_new_switch_costs(installed: Cluster, datapath: str, words: str) -> None:
-    assert words in installed.helm("upgrade", "ovnloom", str(CHART), "--dry-run=server", f"--set=networking.DATAPATH_TYPE={datapath}")
+    values = f"--set=networking.DATAPATH_TYPE={datapath},networking.IFACE=eth1"
+    assert words in installed.helm("upgrade", "ovnloom", str(CHART), "--dry-run=server", values)
 
 
 def test_helm_says_when_users_are_trusted(installed: Cluster) -> None:
