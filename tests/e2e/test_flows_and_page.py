@@ -231,12 +231,14 @@ def test_only_the_api_server_says_who_asks(cluster: Cluster) -> None:
 
 
 def test_a_drop_is_followed_live(pods: Pods, ko: Ko, record: Callable[[str, object], None]) -> None:
-    cluster, web, db = ko.cluster, pods["web"], pods["db"]
+    """Send from the database's own node: a tunnel may lose a datagram when another test's Pod starts (`tunnel-route-reload`)."""
+    cluster, web, checkout, db = ko.cluster, pods["web"], pods["checkout"], pods["db"]
+    assert checkout.node == db.node
     words = ko_argv(cluster.plan, "flows", "--pod", f"shop/{db.name}", "--verdict=dropped", "--since=1h", "--follow")
     with subprocess.Popen(["timeout", "120", *words], stdout=subprocess.PIPE, text=True) as watch:
         assert watch.stdout and any(f"shop/{web.name} -> shop/{db.name} 5432/tcp" in line for line in watch.stdout)
         script = f"echo ready; while read port; do echo >/dev/udp/{db.addresses[cluster.families[0]]}/$port; done"
-        shell = cluster.inside_argv(web, "bash", "-c", script)
+        shell = cluster.inside_argv(checkout, "bash", "-c", script)
         delays = []
         with subprocess.Popen(shell, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True) as sender:
             assert sender.stdout and sender.stdout.readline()
