@@ -116,6 +116,7 @@ PARTS = (
     Part("addons", files("addons", "metallb", "local_dns", "virtual_machine"), cluster=CONTAINERS),
     Part("kubevirt", files("addons", "kubevirt_itself"), cluster=CONTAINERS, needs=("OVNLOOM_KUBEVIRT", "OVNLOOM_MULTUS")),
     Part("harvester", files("upgrade", "harvester"), needs=("OVNLOOM_MULTUS",)),
+    Part("genestack", files("upgrade", "genestack")),
     Part("cozystack", files("upgrade", "cozystack"), needs=("OVNLOOM_MULTUS",)),
     Part("cilium", (*files("addons", "cilium_on_a_node"), *CILIUM), keyword="not kernels", cluster=CONTAINERS),
     Part("cilium-kernel", CILIUM, keyword="kernels", cluster=MIXED),

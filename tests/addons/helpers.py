@@ -16,8 +16,8 @@ from tests.e2e.cluster import AGNHOST, PORT, Cluster, Json, pod_spec
 
 
 def example(page: str, mark: str) -> str:
-    """The first block of YAML in docs/*page* that contains *mark*."""
-    blocks: list[str] = re.findall(r"```yaml\n(.*?)```", repository.text(f"docs/{page}"), re.DOTALL)
+    """The first block of YAML or INI in docs/*page* that contains *mark*."""
+    blocks: list[str] = re.findall(r"```(?:yaml|ini)\n(.*?)```", repository.text(f"docs/{page}"), re.DOTALL)
     return dedent(next(block for block in blocks if mark in block))
 
 

@@ -1,4 +1,4 @@
-"""Debian's Neutron with its OVN driver, on the databases of a test. It has no Keystone, Nova or message bus, and only a loopback."""
+"""Debian's Neutron with its OVN driver, on the databases of a test. It has no Keystone, Nova or message bus."""
 
 from __future__ import annotations
 
@@ -7,8 +7,9 @@ import os
 import signal
 import subprocess
 from collections.abc import Callable, Iterator
-from contextlib import ExitStack, contextmanager
+from contextlib import contextmanager
 from http.client import HTTPConnection
+from pathlib import Path
 from typing import Any
 
 from ovnloom.sandbox import roots
@@ -18,6 +19,11 @@ from tests.agent.node import in_namespace, pod_namespace, sh, wait
 from tests.functional.ovn_server import Ovn, mounted
 
 PORT, START = 9696, 600.0  # of its API; seconds
+TABLES = (
+    *("Logical_Switch", "Logical_Switch_Port", "Port_Group", "ACL", "DHCP_Options"),
+    *("Logical_Router", "Logical_Router_Port", "Logical_Router_Static_Route", "NAT"),
+)
+VOLATILE = ("up", "dynamic_addresses", "external_ids", "options", "status", "_version")  # Neutron and OVN change these by themselves
 CONFIG = """
 [DEFAULT]
 auth_strategy = noauth
@@ -37,26 +43,27 @@ connection = mysql+pymysql://root@localhost/neutron?unix_socket={home}/mariadb.s
 lock_path = {home}
 [ml2]
 mechanism_drivers = ovn
-type_drivers = geneve
+type_drivers = geneve,vlan
 tenant_network_types = geneve
 extension_drivers = port_security
 [ml2_type_geneve]
 vni_ranges = 1:1000
 max_header_size = 38
+[ml2_type_vlan]
+network_vlan_ranges = physnet1
 [ovn]
-ovn_nb_connection = {northbound}
-ovn_sb_connection = {southbound}
 dns_servers = 192.0.2.53
+{connections}
 """
 
 
 class Neutron:
-    """*entry* runs a program in Neutron's root folder and in the network namespace *space*."""
+    """*entry* runs a program in Neutron's root folder and in the network namespace *space*. *connections* are settings of ``[ovn]``."""
 
-    def __init__(self, ovn: Ovn, space: str, entry: list[str]) -> None:
-        self._home, self._space, self._entry = ovn.home, space, entry
-        self._config = ovn.home / "neutron.conf"
-        self._config.write_text(CONFIG.format(home=ovn.home, northbound=ovn.remote("nb"), southbound=ovn.remote("sb")))
+    def __init__(self, home: Path, space: str, entry: list[str], connections: str) -> None:
+        self._home, self._space, self._entry = home, space, entry
+        self._config = home / "neutron.conf"
+        self._config.write_text(CONFIG.format(home=home, connections=connections))
 
     def run(self, *words: str) -> None:
         done = subprocess.run([*self._entry, *words], capture_output=True, text=True, check=False, timeout=START)
@@ -118,14 +125,34 @@ class Neutron:
 
 
 @contextmanager
-def neutron_on(ovn: Ovn) -> Iterator[Neutron]:
-    """Installs Neutron on first use, and starts it."""
+def neutron_in(space: str, home: Path, connections: str) -> Iterator[Neutron]:
+    """Installs Neutron on first use, and starts it in the network namespace *space*. *home* is a folder below ``/tmp``."""
     cache, root = default_cache(), roots.neutron_root()
-    roots.make_root(cache, root, ovn.home / "neutron-root.log")
-    with ExitStack() as stack:
-        space = stack.enter_context(pod_namespace(f"{ovn.home.name}-neutron"))
+    roots.make_root(cache, root, home / "neutron-root.log")
+    with mounted(root.path(cache), home) as entry:
+        made = Neutron(home, space, ["nsenter", f"--net={space}", *entry], connections)
+        with made.serving():
+            yield made
+
+
+@contextmanager
+def neutron_on(ovn: Ovn) -> Iterator[Neutron]:
+    """Starts it with only a loopback, on the Unix sockets of *ovn*."""
+    connections = f"ovn_nb_connection = {ovn.remote('nb')}\novn_sb_connection = {ovn.remote('sb')}"
+    with pod_namespace(f"{ovn.home.name}-neutron") as space:
         sh("nsenter", f"--net={space}", "ip", "link", "set", "lo", "up")
-        entry = ["nsenter", f"--net={space}", *stack.enter_context(mounted(root.path(cache), ovn.home))]
-        made = Neutron(ovn, space, entry)
-        stack.enter_context(made.serving())
-        yield made
+        with neutron_in(space, ovn.home, connections) as made:
+            yield made
+
+
+def rows_of_neutron(nbctl: Callable[..., str]) -> dict[str, dict[str, Any]]:
+    """Returns them by UUID."""
+    rows = {}
+    for table in TABLES:
+        listing = json.loads(nbctl("--format=json", "--data=json", "list", table))
+        for values in listing["data"]:
+            row = dict(zip(listing["headings"], values, strict=True))
+            marks = json.dumps([row["external_ids"], row.get("name")])
+            if "neutron" in marks and "kube-ovn" not in marks and "ovnloom" not in marks:
+                rows[row["_uuid"][1]] = {column: value for column, value in row.items() if column not in VOLATILE}
+    return rows

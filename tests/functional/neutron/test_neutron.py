@@ -16,7 +16,7 @@ from ovnloom.sdk.names import LOGICAL_SWITCH
 from tests.agent.node import sh
 from tests.functional.controller.conftest import until
 from tests.functional.kubevirt.cluster import MERGE, NAMESPACE, Cluster, plain_pod, two_nodes
-from tests.functional.neutron.server import Neutron, neutron_on
+from tests.functional.neutron.server import Neutron, neutron_on, rows_of_neutron
 from tests.functional.ovn_server import Ovn
 from tests.functional.vpc.site import answers, wait_for_answers
 from tests.packaging.platforms import configuration_of
@@ -25,22 +25,6 @@ pytestmark = [pytest.mark.node, pytest.mark.ovn, pytest.mark.kube]
 
 VPCS = "/apis/kubeovn.io/v1/vpcs"
 POD_BLOCK, SERVER, ROUTER_ADDRESS = "10.60.0.0/24", "192.168.1.61", "192.168.1.1"
-TABLES = ("Logical_Switch", "Logical_Switch_Port", "Logical_Router", "Logical_Router_Port", "Port_Group", "ACL", "DHCP_Options")
-# Neutron and OVN change these by themselves.
-VOLATILE = ("up", "dynamic_addresses", "external_ids", "options", "_version")
-
-
-def rows_of_neutron(ovn: Ovn) -> dict[str, dict[str, Any]]:
-    """Returns them by UUID."""
-    rows = {}
-    for table in TABLES:
-        listing = json.loads(ovn.nbctl("--format=json", "list", table))
-        for values in listing["data"]:
-            row = dict(zip(listing["headings"], values, strict=True))
-            marks = json.dumps([row["external_ids"], row.get("name")])
-            if "neutron" in marks and "kube-ovn" not in marks and "ovnloom" not in marks:
-                rows[row["_uuid"][1]] = {column: value for column, value in row.items() if column not in VOLATILE}
-    return rows
 
 
 def add_server(neutron: Neutron, cluster: Cluster) -> tuple[str, str]:
@@ -53,23 +37,7 @@ def add_server(neutron: Neutron, cluster: Cluster) -> tuple[str, str]:
     port = neutron.create("port", network_id=network["id"], fixed_ips=[{"ip_address": SERVER}], security_groups=[group["id"]])
 
     space, node_space = cluster.namespace("server"), f"{cluster.ovn.home.name}-n2"
-    sh(
-        "ip",
-        "link",
-        "add",
-        "tap0",
-        "netns",
-        node_space,
-        "type",
-        "veth",
-        "peer",
-        "name",
-        "eth0",
-        "address",
-        port["mac_address"],
-        "netns",
-        space,
-    )
+    sh("ip", *f"link add tap0 netns {node_space} type veth peer name eth0 address {port['mac_address']} netns {space}".split())
     sh("ip", "-n", node_space, "link", "set", "tap0", "up")
     for words in (f"address add {SERVER}/24 dev eth0", "link set eth0 up", f"route add default via {ROUTER_ADDRESS}"):
         sh("ip", "-n", space, *words.split())
@@ -138,7 +106,7 @@ async def check_unused_router(neutron: Neutron, cluster: Cluster) -> None:
 async def check_rows_stay(neutron: Neutron, cluster: Cluster, vpc: str) -> None:
     """No restart or repair of ovnloom changes a row of Neutron."""
     ovn = cluster.ovn
-    before = rows_of_neutron(ovn)
+    before = rows_of_neutron(ovn.nbctl)
     assert len(before) > 8
     ovn.nbctl("lrp-del", f"{vpc}-net2")
     await until(lambda: f"{vpc}-net2" in ovn.nbctl("lrp-list", vpc), what="the Subnet's router port does not return")
@@ -152,7 +120,7 @@ async def check_rows_stay(neutron: Neutron, cluster: Cluster, vpc: str) -> None:
     await cluster.start_controller(*plugins())
     await asyncio.to_thread(neutron.repair)
     await until(lambda: ovn.nbctl("acl-list", "net2") == acls, what="the Subnet's ACLs do not return")
-    assert rows_of_neutron(ovn) == before
+    assert rows_of_neutron(ovn.nbctl) == before
 
 
 async def check_lost_rows(neutron: Neutron, cluster: Cluster, vpc: str, switch: str) -> None:

@@ -13,8 +13,8 @@ from ovnloom.sdk.simulation.dry_run import load_database
 from tests.addons.helpers import custom
 from tests.functional.apiserver import ApiServer
 from tests.functional.controller.conftest import Cluster
-from tests.functional.neutron.server import Neutron, neutron_on
-from tests.functional.neutron.test_neutron import POD_BLOCK, VPCS, rows_of_neutron
+from tests.functional.neutron.server import Neutron, neutron_on, rows_of_neutron
+from tests.functional.neutron.test_neutron import POD_BLOCK, VPCS
 from tests.functional.ovn_server import Ovn
 from tests.takeover.test_controller import api, ovn
 
@@ -59,13 +59,13 @@ async def test_every_row_of_neutron_stays(api: ApiServer, ovn: Ovn) -> None:
         neutron = await asyncio.to_thread(stack.enter_context, neutron_on(ovn))
         router = await asyncio.to_thread(add_router, neutron)
         attach_subnet_as_kube_ovn(cluster, router)
-        before = rows_of_neutron(ovn)
+        before = rows_of_neutron(ovn.nbctl)
         assert len(before) > 8
 
         async with cluster.controller(*Config().sections(), "externalvpc"):
             pass
 
-        after = rows_of_neutron(ovn)
+        after = rows_of_neutron(ovn.nbctl)
         router_id = ovn.nbctl("get", "Logical_Router", router, "_uuid").strip()
         after[router_id]["policies"] = before[router_id]["policies"]  # ovnloom adds those for probes and DNS
         assert after == before
