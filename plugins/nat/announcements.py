@@ -4,6 +4,7 @@ Without it, neighbours keep sending to the former MAC address when an OvnFip fai
 The node serves an address while it has the flow that answers solicitations for it at a router's external port.
 
 A gateway port that moves here is also announced to the physical switches at once. OVN would let them send to the former node for a second.
+It is announced again when another node returns: if that was frozen, it has sent frames with the port's MAC address, and misled them.
 """
 
 from __future__ import annotations
@@ -16,7 +17,7 @@ from itertools import count
 from typing import NamedTuple
 
 from ovnloom.sdk import openflow
-from ovnloom.sdk.drivers import NodeDriver
+from ovnloom.sdk.drivers import DriverContext, NodeDriver
 from ovnloom.sdk.flow_monitor import ADDED, INITIAL, REMOVED, Pattern, Send, Update
 from ovnloom.sdk.frames import ETHERTYPE_IPV6, advertisement, location
 from ovnloom.sdk.openflow import Bits, Flow
@@ -98,12 +99,11 @@ class _Announcer:
 
     def _note_claim(self, update: Update, router: int) -> None:
         """On the active gateway, the flow of the chassis redirect port begins by naming the router's port."""
-        if update.event != ADDED:
-            return
         match actions.decode(update.instructions):
             case [SetField(ovn.OUTPORT, number), *_]:
                 self._gateways[update.flow] = _Port(router, number)
-                self._new.add(update.flow)
+                if update.event == ADDED:
+                    self._new.add(update.flow)
 
     def _note_answer(self, update: Update, port: _Port) -> None:
         """Takes note of a flow that answers multicast solicitations. That of a distributed rule begins by setting the source MAC."""
@@ -129,6 +129,11 @@ class _Announcer:
         if not flows.isdisjoint(self._gateways) and not any(one.bfd_down for one in self._switch.interfaces.values()):
             for delay in _MOVE_DELAYS:
                 asyncio.get_running_loop().call_later(delay, self._announce_move, flows)
+
+    def announce_gateways(self) -> None:
+        """Tells the physical switches again where the gateway ports of this node are."""
+        for delay in _DELAYS if self._gateways else ():
+            asyncio.get_running_loop().call_later(delay, self._announce_move, set(self._gateways))
 
     def _announce_move(self, flows: set[bytes]) -> None:
         for port in filter(None, map(self._gateways.get, flows)):
@@ -160,20 +165,36 @@ def _flow(pipeline: Pipeline) -> Flow:
     return Flow(COOKIE, _PRIORITY, _OF_OTHER_NODES, skip, pipeline.table("lr_in_learn_neighbor"), watched=True)
 
 
-async def _announce(switch: Switch, pipeline: Pipeline) -> None:
-    """Runs until cancelled."""
+def _patterns(pipeline: Pipeline) -> tuple[Pattern, ...]:
     solicitations = {"eth_type": ETHERTYPE_IPV6, "ip_proto": socket.IPPROTO_ICMPV6, "icmpv6_type": _SOLICITATION}
-    patterns = (
+    return (
         Pattern({"eth_dst": Bits(_MULTICAST, _MULTICAST)}, table=pipeline.table("lr_in_admission")),
         Pattern(solicitations, table=pipeline.table("lr_in_ip_input")),
         Pattern({ovn.OUTPORT: Bits(0, ovn.MULTICAST_GROUP)}, table=pipeline.tables.local_output),
         Pattern({"vlan_vid": Bits(_TAGGED, _TAGGED)}, instructions=False, table=ovn.PHYSICAL_INPUT),
     )
-    await monitor_flows(switch, "NAT announcements", patterns, partial(_Announcer, switch, pipeline))
 
 
 class AnnouncementDriver(NodeDriver):
     """It applies no values: load balancers and gateway ports of other plugins are announced too."""
+
+    def __init__(self, context: DriverContext) -> None:
+        super().__init__(context)
+        self._announcer: _Announcer | None = None
+        self._down = self._tunnels_down()
+        context.switch.watch(self._tunnels_down, self._tunnels_changed)
+
+    def _tunnels_down(self) -> set[str]:
+        return {name for name, interface in self.context.switch.interfaces.items() if interface.bfd_down}
+
+    def _tunnels_changed(self) -> None:
+        before, self._down = self._down, self._tunnels_down()
+        if self._announcer and before - self._down:
+            self._announcer.announce_gateways()
+
+    def _new_announcer(self, pipeline: Pipeline, send: Send) -> _Announcer:
+        self._announcer = _Announcer(self.context.switch, pipeline, send)
+        return self._announcer
 
     async def run(self) -> None:
         await self.context.pipeline.keep(self._serve)
@@ -185,7 +206,7 @@ class AnnouncementDriver(NodeDriver):
         async with asyncio.TaskGroup() as tasks:
             tasks.create_task(keeper.run())
             if isinstance(layout, Pipeline):
-                tasks.create_task(_announce(switch, layout))
+                tasks.create_task(monitor_flows(switch, "NAT announcements", _patterns(layout), partial(self._new_announcer, layout)))
 
 
 def _messages(layout: Pipeline | Unsupported, *, is_first: bool) -> bytes:

@@ -631,3 +631,22 @@ async def test_switches_hear_where_a_gateway_port_is(site: Site, bed: Bed, patch
         bed.node.vsctl("set", "Open_vSwitch", ".", f"external_ids:ovn-bridge-mappings={mappings}")
     request = await asyncio.wait_for(loop.sock_recv(capture, 99), 30)
     assert request[8:14].hex(":") == site.live.ovn.world.rows("Logical_Router_Port")["blue-external"]["mac"]
+
+
+async def test_switches_hear_it_again_when_a_node_returns(site: Site, bed: Bed) -> None:
+    """A node that was frozen has sent frames with the port's MAC address. A BFD session over a veth pair stands for its tunnel."""
+    capture, loop = await site.socket("router", socket.AF_PACKET), asyncio.get_running_loop()
+    capture.bind(("external", RARP))
+    await site.live.apply(manifest("Vpc", "blue", enableExternal=True), manifest("Subnet", "inside", vpc="blue", cidrBlock="10.66.0.0/24"))
+    await asyncio.wait_for(loop.sock_recv(capture, 99), 30)
+    sh("ip", "link", "add", "here", "up", "type", "veth", "peer", "name", "there")
+    bed.node.vsctl("add-br", "br-bfd", "--", "set", "Bridge", "br-bfd", f"datapath_type={bed.node.datapath}", "fail-mode=secure")
+    for end in ("here", "there"):
+        bed.node.vsctl("add-port", "br-bfd", end, "--", "set", "Interface", end, "bfd:enable=true")
+    await asyncio.to_thread(bed.node.vsctl, "wait-until", "Interface", "here", "bfd_status:state=down")
+    with suppress(TimeoutError):
+        while await asyncio.wait_for(loop.sock_recv(capture, 99), 2):  # the other announcements of the claim
+            pass
+    sh("ip", "link", "set", "there", "up")
+    request = await asyncio.wait_for(loop.sock_recv(capture, 99), 30)
+    assert request[8:14].hex(":") == site.live.ovn.world.rows("Logical_Router_Port")["blue-external"]["mac"]
