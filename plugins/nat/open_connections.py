@@ -12,12 +12,16 @@ from ovnloom.plugins.nat.rules import OVN_SNAT_RULES, OvnDnatRule, OvnFip, OvnSn
 from ovnloom.sdk import IPS, SUBNETS, ClusterConfig, Ip, Subnet, View, net
 from ovnloom.sdk.names import BGP
 
+_CONNECTIONS_END = "connections to the former target end, and a client notices that only when it sends. A LoadBalancer Service drains them"
+
 
 def of_change(rule: Rule, view: View, cluster: ClusterConfig) -> Iterator[str]:
     """Yields the warnings for a new or edited *rule*."""
     stored = view.get(kind_of(rule), rule.metadata.name)
     if stored is not None and not _targets(stored) <= _targets(rule):
         yield from _of_former_target(rule)
+    if stored is None and isinstance(rule, RouterLBRule) and rule.spec.selector:
+        yield f"spec.selector: when a Pod stops matching, {_CONNECTIONS_END}"
     has_new_target = stored is None or _targets(stored) != _targets(rule)
     if isinstance(rule, OvnFip) and has_new_target and _has_source_nat(rule, view, cluster):
         yield "spec.ipName: the target's open connections keep their source address; reconnect those that need the OvnEip's"
@@ -34,7 +38,7 @@ def of_deletion(rule: Rule, view: View, cluster: ClusterConfig) -> Iterator[str]
 
 
 def _of_former_target(rule: Rule) -> Iterator[str]:
-    yield "spec: connections to the former target end, and a client notices that only when it sends. A LoadBalancer Service drains them"
+    yield f"spec: {_CONNECTIONS_END}"
     yield f"spec: {_unreachable_for_a_while(rule)}"
     if isinstance(rule, OvnDnatRule) and rule.protocol == "tcp":
         yield "spec: open connections from Pods of the same Vpc may stay with the former target; reconnect them"

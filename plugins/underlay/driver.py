@@ -34,5 +34,8 @@ class UplinkDriver(NodeDriver):
         while True:
             nic = await self._moved.get()
             node = await workers.wait_for(NODES, lambda view: view.get(NODES, workers.node))
-            message = f"the addresses of {nic} have moved to a bridge, which ends the connections that the node masqueraded to them"
+            message = (
+                f"the addresses of {nic} have moved to a bridge, which ends the connections that the node masqueraded to them. "
+                "If MetalLB already announces IPv6 addresses there, restart its speaker on this node"
+            )
             workers.warn(NODES, node, message, "AddressesMoved")

@@ -6,10 +6,12 @@ import json
 import re
 import tempfile
 from collections.abc import Iterator
+from contextlib import contextmanager
 from functools import partial
 from pathlib import Path
 
 import pytest
+import yaml
 
 from ovnloom.sandbox import addons, datacentre
 from ovnloom.sandbox.command import run
@@ -106,21 +108,55 @@ def test_bgp(cluster: Cluster, namespace: str, router: Bird) -> None:
 
 
 @pytest.fixture(scope="module")
-def wire(cluster: Cluster) -> Iterator[None]:
+def nics(cluster: Cluster) -> Iterator[None]:
     """The nodes have addresses in the network without a tag, as its hosts have."""
-    addresses = {node: datacentre.addresses(cluster.plan, 0, number_of(node)).split(",") for node in cluster.plan.nodes}
-    for node, (v4, v6) in addresses.items():
+    for node in cluster.plan.nodes:
+        v4, v6 = datacentre.addresses(cluster.plan, 0, number_of(node)).split(",")
         cluster.on(node, "sysctl", "net.ipv6.conf.eth2.disable_ipv6=0")
         cluster.on(node, "sh", "-ec", f"ip address add {v4}/24 dev eth2; ip address add {v6}/64 dev eth2 nodad")
+    yield
+    for node in cluster.plan.nodes:
+        cluster.on(node, "ip", "address", "flush", "dev", "eth2")
+
+
+@contextmanager
+def provider_network(cluster: Cluster) -> Iterator[None]:
     with applied(cluster, custom("ProviderNetwork", "net1", defaultInterface="eth2"), custom("Vlan", "flat", id=0, provider="net1")):
         cluster.wait("condition=Ready", "provider-network/net1")
-        cluster.kubectl("-n", METALLB, "rollout", "restart", "daemonset/speaker")  # limitation metallb-late-interface
-        cluster.kubectl("-n", METALLB, "rollout", "status", "daemonset/speaker", "--timeout=180s")
         yield
     cluster.delete("provider-network", "net1")
-    for node in addresses:
+    for node in cluster.plan.nodes:
         cluster.eventually(lambda node=node: "br-net1" not in cluster.on(node, "ip", "link"), "end of the bridge")  # type: ignore[misc]
-        cluster.on(node, "ip", "address", "flush", "dev", "eth2")
+
+
+def restart_speakers(cluster: Cluster) -> None:
+    cluster.kubectl("-n", METALLB, "rollout", "restart", "daemonset/speaker")
+    cluster.kubectl("-n", METALLB, "rollout", "status", "daemonset/speaker", "--timeout=180s")
+
+
+@pytest.mark.usefixtures("nics")
+def test_a_speaker_that_is_older_than_the_bridge_misses_solicitations(cluster: Cluster, namespace: str) -> None:
+    """Shows the limitation metallb-late-interface."""
+    _, *pool = yaml.safe_load_all(example(PAGE, "enableExternalLBAddress"))
+    cluster.run_pods(namespace, server(namespace, "web", "node2"))
+    with applied(cluster, *pool):
+        v4, v6 = expose(cluster, namespace, "web", "Local")
+        seen_from(cluster, "untagged", v6)
+        with provider_network(cluster):
+            assert "restart its speaker" in cluster.warning("", "node2", "AddressesMoved")
+            seen_from(cluster, "untagged", v4)  # so the speaker has found the bridge
+            run(datacentre.on_host(cluster.plan, "untagged", "ip", "-6", "neighbour", "flush", "to", v6))
+            assert cluster.is_blocked("untagged", curl(v6, 80, seconds=3))
+            restart_speakers(cluster)
+            seen_from(cluster, "untagged", v6)
+        cluster.delete("service", "--all", namespace=namespace)
+
+
+@pytest.fixture(scope="module")
+def wire(cluster: Cluster, nics: None) -> Iterator[None]:
+    with provider_network(cluster):
+        restart_speakers(cluster)
+        yield
 
 
 def test_l2_in_a_subnet_on_a_vlan(cluster: Cluster, namespace: str, wire: None) -> None:

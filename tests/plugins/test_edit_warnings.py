@@ -18,7 +18,7 @@ from tests.plugins.underlay.objects import manifest
 WEB = manifest("Subnet", "web", cidrBlock="10.20.0.0/24", namespaces=["shop"], natOutgoing=True)
 FIP = manifest("OvnFip", "web", ovnEip="web", ipName="old.shop")
 DNAT = manifest("OvnDnatRule", "web", ovnEip="web", ipName="old.shop", protocol="tcp", externalPort="80", internalPort="80")
-BALANCER = manifest("RouterLBRule", "web", vpc="ovn-cluster", ovnEip="web", selector=["app:blue"], ports=[{"port": 80}])
+BALANCER = manifest("RouterLBRule", "web", vpc="ovn-cluster", ovnEip="web", selector=["app:blue"], ports=[{"port": 80, "targetPort": 80}])
 EXCEPTION = {"action": "forward", "match": {"dstIPs": "192.0.2.0/24"}}
 
 
@@ -38,6 +38,13 @@ def test_only_an_edit_is_warned_of(stored: dict[str, Any], edit: dict[str, Any],
     edited = {**stored, "spec": stored["spec"] | edit}
     assert words in "".join(cluster.review(edited).warnings)
     assert words not in "".join(cluster.review(stored).warnings)
+
+
+def test_a_new_router_lb_rule_with_a_selector() -> None:
+    cluster = outside(*NAT)
+    cluster.apply(eip("web"))
+    rule = {**BALANCER, "spec": BALANCER["spec"] | {"vpc": "blue"}}
+    assert "when a Pod stops matching" in "".join(cluster.review(rule).warnings)
 
 
 @pytest.mark.parametrize("source", [{"vpcSubnet": "blue-1"}, {"ipName": "a.shop"}, {"vpc": "blue", "v4IpCidr": "10.80.0.0/25"}])
