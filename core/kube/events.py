@@ -18,8 +18,9 @@ from typing import Any, Generic, NamedTuple, TypeVar
 
 import structlog
 
+from ovnloom.core.kube import backoff
 from ovnloom.core.kube.resource import Key, Kind, Object
-from ovnloom.core.kube.writer import NotLeader, Writer, WriteStatus
+from ovnloom.core.kube.writer import NotLeader, Writer, WriteResult, WriteStatus
 
 log = structlog.get_logger()
 
@@ -27,6 +28,7 @@ EVENTS = Kind("", "v1", "events", "Event", Object)
 MESSAGE_BYTES = 1024  # more the API does not take
 REPEAT = 60.0  # seconds between two updates of ``count`` of one event
 BURST, REFILL = 10, 30.0  # new events of one object at once; seconds until it may have one more
+ATTEMPTS = 6  # to write one event while the API server does not answer; the pauses add up to at least 15 s
 MAX_KNOWN, MAX_QUEUED = 4096, 512  # events that are remembered, to count repetitions; events that wait to be written
 
 V = TypeVar("V")
@@ -164,22 +166,33 @@ class Events:
             await self._wake.wait()
 
     async def _write(self, known: _RecordedEvent) -> None:
-        counted = {"count": known.count, "lastTimestamp": _now()}
-        if known.name:
-            key = Key(EVENTS.resource, known.namespace, known.name)
-            written = await self._writer.patch(EVENTS, key, counted)
-            if written.status is WriteStatus.NOT_FOUND:  # the API server forgets events after an hour
-                known.name = ""
-        if not known.name:
-            name = f"{known.manifest['involvedObject']['name'][:200].rstrip('.-')}.{uuid.uuid4().hex[:16]}"
-            metadata = {"name": name, "namespace": known.namespace}
-            written = await self._writer.create(EVENTS, {**known.manifest, "metadata": metadata, **counted})
-            if written.ok:
-                known.name = name
+        """Tries again for a while, because an event often tells of a change that also interrupts the connection."""
+        new_name = f"{known.manifest['involvedObject']['name'][:200].rstrip('.-')}.{uuid.uuid4().hex[:16]}"
+        written = await self._send(known, new_name)
+        for failures in range(1, ATTEMPTS):
+            if written.status is not WriteStatus.RETRY:
+                break
+            await asyncio.sleep(backoff.delay(failures, first=1.0, most=16.0))
+            written = await self._send(known, new_name)
         if not written.ok:
             log.info(
                 "event.unwritten", object=known.manifest["involvedObject"]["name"], message=known.manifest["message"], reason=written.reason
             )
+
+    async def _send(self, known: _RecordedEvent, new_name: str) -> WriteResult:
+        """Updates the count of the event, or creates it as *new_name*."""
+        counted = {"count": known.count, "lastTimestamp": _now()}
+        if known.name:
+            written = await self._writer.patch(EVENTS, Key(EVENTS.resource, known.namespace, known.name), counted)
+            if written.status is not WriteStatus.NOT_FOUND:
+                return written
+            known.name = ""  # the API server forgets events after an hour
+        metadata = {"name": new_name, "namespace": known.namespace}
+        written = await self._writer.create(EVENTS, {**known.manifest, "metadata": metadata, **counted})
+        if written.status in (WriteStatus.OK, WriteStatus.CONFLICT):  # an attempt without an answer may have created it
+            known.name = new_name
+            return WriteResult(WriteStatus.OK)
+        return written
 
 
 def _now() -> str:

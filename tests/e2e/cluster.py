@@ -188,6 +188,7 @@ class Cluster:
     def steady(self) -> None:
         """Returns when every pod of the product is Ready and every node is."""
         self.kubectl("-n", SYSTEM, "rollout", "status", "deployment", f"--timeout={PATIENCE:.0f}s")
+        self.kubectl("-n", SYSTEM, "rollout", "status", "daemonset/kube-ovn-cni", f"--timeout={PATIENCE:.0f}s")
         everywhere = f"jsonpath={{.status.numberReady}}={len(self.plan.nodes)}"
         not_everywhere = "--selector=app!=kube-ovn-speaker"  # only where routers are to hear of pods
         self.kubectl("-n", SYSTEM, "wait", f"--for={everywhere}", "daemonset", not_everywhere, f"--timeout={PATIENCE:.0f}s")

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import json
-from collections.abc import AsyncIterator
+from collections.abc import AsyncIterator, Callable
 from contextlib import asynccontextmanager, suppress
 from urllib.parse import urlsplit
 
@@ -13,8 +13,8 @@ from tests.functional.ports import free_port
 
 
 @asynccontextmanager
-async def balanced(server: ApiServer) -> AsyncIterator[str]:
-    """The kubeconfig of who asks *server* through a balancer."""
+async def balanced(server: ApiServer, is_cut: Callable[[], bool] = lambda: False) -> AsyncIterator[str]:
+    """The kubeconfig of who asks *server* through a balancer. While *is_cut*, that closes new connections."""
     port, behind = free_port(), urlsplit(server.url).port
 
     async def carry(source: asyncio.StreamReader, target: asyncio.StreamWriter) -> None:
@@ -25,6 +25,9 @@ async def balanced(server: ApiServer) -> AsyncIterator[str]:
         target.close()
 
     async def serve(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
+        if is_cut():
+            writer.close()
+            return
         try:
             other, to_other = await asyncio.open_connection("127.0.0.1", behind)
         except OSError:

@@ -14,6 +14,8 @@ from ovnloom.core.kube.events import EVENTS, Events
 from ovnloom.core.kube.kinds import PODS, SUBNETS, Pod, Subnet
 from ovnloom.core.kube.resource import Metadata
 from ovnloom.core.kube.writer import Writer
+from tests.functional.apiserver import ApiServer
+from tests.functional.kube.balancer import balanced
 from tests.functional.kube.watching import make_pods, pods_of, until
 
 pytestmark = pytest.mark.kube
@@ -93,6 +95,20 @@ async def test_an_event_that_expired_is_written_again(client: Client, namespace:
         told.warn(PODS, pod, "Invalid", "it is wrong")
     assert client.requests[CREATE] == 2
     assert len(await stored(client, namespace)) == 1
+
+
+async def test_an_event_outlasts_a_lost_connection(apiserver: ApiServer, client: Client, namespace: str) -> None:
+    pod = await a_pod(client, namespace)
+
+    def is_first_attempt() -> bool:
+        return cut_off.requests[CREATE] == 1
+
+    async with balanced(apiserver, is_first_attempt) as kubeconfig, Client.load(kubeconfig) as cut_off:
+        told = Events(Writer(cut_off, {}, lambda: True), "kube-ovn-cni")
+        async with written(told):
+            told.warn(PODS, pod, "AddressesMoved", "the addresses have moved")
+    assert cut_off.requests[CREATE] == 2
+    assert [event["count"] for event in await stored(client, namespace)] == [1]
 
 
 async def test_hostile_text_arrives_tamed(client: Client, namespace: str) -> None:
