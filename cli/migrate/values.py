@@ -75,9 +75,10 @@ FOLDER_KEYS = {
 }
 CAPITALIZED = ("True", "False", "TRUE", "FALSE")  # Go reads these too, and Kubespray writes them
 NUMBERS = re.compile(r".*(MTU|INTERVAL|THREADS)")
-# Kube-OVN always behaves so; in a new installation of ovnloom these are off.
+# Kube-OVN always behaves so; a new installation of ovnloom does not.
 AS_BEFORE = {
     "tenants": "trusting",
+    "config.morePlugins.acl.privateEgress": False,
     "config.morePlugins.vpc.asymmetricRouting": True,
     "config.morePlugins.natgateway.forwardUntranslated": True,
 }

@@ -15,3 +15,6 @@ ipv4:
   POD_CIDR: 10.244.0.0/16
   POD_GATEWAY: 10.244.0.1
   SVC_CIDR: 10.96.0.0/16
+config:
+  morePlugins:
+    acl: {privateEgress: false}  # as in Kube-OVN

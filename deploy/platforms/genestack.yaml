@@ -12,3 +12,6 @@ ipv4:
   POD_CIDR: 10.236.0.0/14
   POD_GATEWAY: 10.236.0.1
   SVC_CIDR: 10.233.0.0/18
+config:
+  morePlugins:
+    acl: {privateEgress: false}  # as in Kube-OVN

@@ -251,7 +251,15 @@ class AclPlugin(Plugin):
         _, switch_port = view.subnet_ports(subnet)
         join_blocks = join.blocks if join else ()
         has_baseline = BANPS in enforced or CNPS in enforced
-        yield from switch_rows.switch_rows(subnet, switch_port, join_blocks, view, policies=bool(enforced), baseline=has_baseline)
+        yield from switch_rows.switch_rows(
+            subnet,
+            switch_port,
+            join_blocks,
+            view,
+            policies=bool(enforced),
+            baseline=has_baseline,
+            private_egress=self.config.private_egress,
+        )
 
     def _is_in_custom_vpc(self, subnet: Subnet) -> bool:
         return subnet.spec.vpc not in ("", self.cluster.router) and in_ovn(subnet.spec.provider)

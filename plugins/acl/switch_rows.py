@@ -86,18 +86,20 @@ def warnings(subnet: Subnet) -> Iterator[str]:
 
 
 def switch_rows(
-    subnet: Subnet, to_router: str, nodes: Sequence[net.Network], view: View, *, policies: bool, baseline: bool
+    subnet: Subnet, to_router: str, nodes: Sequence[net.Network], view: View, *, policies: bool, baseline: bool, private_egress: bool
 ) -> Iterator[Row]:
     """*to_router* is the switch's port to its router.
 
     *nodes* are the blocks of the nodes' Subnet: nodes get in. What the Subnet admits by itself is still up to *policies* if there are any,
-    and to the *baseline* in the next tier.
+    and to the *baseline* in the next tier. With *private_egress*, the Pods of a private Subnet may connect to anything.
     """
     spec = subnet.spec
     blocks = subnet.blocks
     name = subnet.metadata.name
     if spec.private:
-        yield from _private(name, spec, blocks, to_router, nodes, policies=policies, baseline=baseline)
+        admitted = "pass" if baseline else "allow-related"
+        yield from _private(name, spec, blocks, nodes, admitted, policies=policies)
+        yield from _open_egress(subnet, to_router, admitted) if private_egress else _closed_egress(subnet, admitted)
     if spec.acls:
         yield from _acls_of_spec(name, spec, blocks, view, baseline=baseline)
 
@@ -120,31 +122,39 @@ def snooping_acls(subnet: str) -> Iterator[Row]:
 
 
 def _private(
-    name: str,
-    spec: SubnetSpec,
-    blocks: tuple[net.Network, ...],
-    to_router: str,
-    nodes: Sequence[net.Network],
-    *,
-    policies: bool,
-    baseline: bool,
+    name: str, spec: SubnetSpec, blocks: tuple[net.Network, ...], nodes: Sequence[net.Network], admitted: str, *, policies: bool
 ) -> Iterator[Row]:
-    admitted = "pass" if baseline else "allow-related"
+    """Yields the ACLs for senders outside the Subnet. The switch has one direction for what its Pods get and for what leaves it."""
     nodes_priority = NODES_PRIORITY if policies else FROM_NODE_PRIORITY  # with policies, a Pod's own node has an ACL of its own
     log: Mapping[str, Value] = {**logged("drop"), "name": truncate_with_hash(name, NAME_BYTES)}
     yield switch_acl(name, "to-lport", KEPT_OUT_PRIORITY, "ip", "drop", log)
-    # The switch has one direction for what its pods get and for what leaves it: its pods may ask anybody, and are answered.
-    for port in (to_router, localnet_port(name)) if spec.vlan else (to_router,):
-        yield switch_acl(name, "to-lport", ADMITTED_PRIORITY, f'outport == "{port}" && ip', "allow-related")
     yield switch_acl(name, "to-lport", ADMITTED_PRIORITY, HAIRPINNED, "allow-related")
     for block in blocks:
         family = f"ip{block.version}"
         if node_blocks := [other for other in nodes if other.version == block.version]:
             for addresses in (*node_blocks, f"${node_addresses(block.version)}"):  # a kubelet asks with the node's own address
                 yield switch_acl(name, "to-lport", nodes_priority, f"{family}.src == {addresses}", "allow-related")
-        for source in dict.fromkeys((block, *map(net.network, spec.allow_subnets))):
-            if source.version == block.version:  # to any destination, which may be behind a gateway's Pod or the node
+        for source in dict.fromkeys(map(net.network, spec.allow_subnets)):
+            if source.version == block.version and source not in blocks:  # to any destination, which may be behind a gateway's Pod
                 yield switch_acl(name, "to-lport", ADMITTED_PRIORITY, f"{family}.src == {source}", admitted)
+
+
+def _open_egress(subnet: Subnet, to_router: str, admitted: str) -> Iterator[Row]:
+    """Lets the Pods of a private Subnet connect to anything, which may also be behind a gateway's Pod or the node."""
+    name = subnet.metadata.name
+    for port in (to_router, localnet_port(name)) if subnet.spec.vlan else (to_router,):
+        yield switch_acl(name, "to-lport", ADMITTED_PRIORITY, f'outport == "{port}" && ip', "allow-related")
+    for block in subnet.blocks:
+        yield switch_acl(name, "to-lport", ADMITTED_PRIORITY, f"ip{block.version}.src == {block}", admitted)
+
+
+def _closed_egress(subnet: Subnet, admitted: str) -> Iterator[Row]:
+    """Lets the Pods of a private Subnet connect only to each other and to its ``allowSubnets``."""
+    name = subnet.metadata.name
+    destinations = dict.fromkeys((*subnet.blocks, *map(net.network, subnet.spec.allow_subnets)))
+    for block, destination in product(subnet.blocks, destinations):
+        if block.version == destination.version:
+            yield switch_acl(name, "to-lport", ADMITTED_PRIORITY, _between(f"ip{block.version}", block, destination), admitted)
 
 
 def _acls_of_spec(name: str, spec: SubnetSpec, blocks: tuple[net.Network, ...], view: View, *, baseline: bool) -> Iterator[Row]:

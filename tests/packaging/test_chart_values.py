@@ -326,6 +326,7 @@ def test_the_values_of_platforms_give_configurations_that_load() -> None:
     assert "service" not in cozystack.sections()
     for config in (genestack, harvester, cozystack):
         assert load(CONTROLLER, config).plugins
+        assert config.sections()["acl"]["privateEgress"] is False
 
 
 def test_pods_on_a_vlan_can_see_their_clients() -> None:

@@ -25,6 +25,7 @@ from tests.agent.node import pod_namespace, sh
 from tests.e2e.cluster import SYSTEM, TOOLS, Cluster, Json, namespace_spec, ping, pod_spec, subnet_spec
 from tests.e2e.test_node_networks import switch as vsctl
 from tests.functional.neutron.server import Neutron, neutron_in, rows_of_neutron
+from tests.functional.vpc.site import answers
 from tests.packaging.chart import CHART
 from tests.upgrade.released import UPGRADE, build_release, check_after, running
 
@@ -130,7 +131,7 @@ def cloud(cluster: Cluster) -> Iterator[Cloud]:
 def check_floating_ip(cluster: Cluster, cloud: Cloud) -> None:
     cluster.first_answer("vlan10", ping(FLOATING_IP, seconds=1))
     cluster.pings("vlan10", FLOATING_IP)
-    sh("ip", "netns", "exec", cloud.space, *ping(HOST))  # it has no route to the server's own address
+    assert answers(cloud.space, HOST)  # it has no route to the server's own address
 
 
 def test_an_upgrade_leaves_what_neutron_has(cluster: Cluster, cloud: Cloud, tmp_path: Path) -> None:

@@ -18,7 +18,7 @@ from ovnloom.sandbox.command import CommandFailed, run
 from ovnloom.sandbox.paths import default_cache
 from ovnloom.sandbox.plan import GATEWAY, OUTSIDE, Options, in_vlan, make_plan
 from ovnloom.sandbox.progress import Board
-from ovnloom.sdk.names import ALLOW_ANY_SENDER, ANNOTATION, EXTERNAL_SUBNET, LOAD_BALANCER_CLASS, NETWORKS, TUNNEL_INTERFACE
+from ovnloom.sdk.names import ANNOTATION, EXTERNAL_SUBNET, LOAD_BALANCER_CLASS, NETWORKS, TUNNEL_INTERFACE
 from tests.addons.helpers import applied, custom
 from tests.e2e.cluster import AGNHOST, PORT, SYSTEM, Cluster, Json, Pod, curl, ping, pod_spec, subnet_spec, yaml_stream
 from tests.e2e.interfaces import definition
@@ -169,7 +169,6 @@ def test_a_nat_gateway_translates_both_ways(cluster: Cluster, client: Pod) -> No
 @pytest.mark.usefixtures("nat_gateway")
 @pytest.mark.parametrize("sources", ["policies", "selectors"])
 def test_an_egress_gateway_translates(cluster: Cluster, client: Pod, sources: str) -> None:
-    """The manual has policies. The Namespace's annotation is the one step that it lacks."""
     chosen = {"policies": {"snat": True, "subnets": [INTERNAL]}, "selectors": {"podSelector": {"matchLabels": {"pod": "client"}}}}
     gateway = custom("VpcEgressGateway", sources, vpc=VPC, replicas=2, internalSubnet=INTERNAL, externalSubnet=EXTERNAL)
     gateway["metadata"]["namespace"] = "default"
@@ -181,7 +180,6 @@ def test_an_egress_gateway_translates(cluster: Cluster, client: Pod, sources: st
         "bandwidth": {"ingress": 10, "egress": 10},
     }
     change(cluster, "vpc", VPC, bfdPort={"enabled": True, "ip": "10.255.255.255"})
-    cluster.kubectl("annotate", "--overwrite", "namespace", "default", f"{ALLOW_ANY_SENDER}=true")
     with applied(cluster, gateway):
         cluster.wait("condition=Ready", f"vpc-egress-gateways/{sources}", namespace="default")
         cluster.settle()
@@ -318,5 +316,10 @@ def test_peered_vpcs_reach_each_other(cluster: Cluster) -> None:
     assert cluster.source(second, "10.0.0.2") == "20.0.0.2"
 
 
-def test_status_finds_nothing_wrong(cluster: Cluster, client: Pod) -> None:
+@pytest.mark.usefixtures("nat_gateway")
+def test_status_finds_only_the_manuals_needless_field(cluster: Cluster) -> None:
+    said = run(ko_argv(cluster.plan, "status"), check=False)
+    assert "1 problem" in said and f"{EXTERNAL}: spec.natOutgoing: has no effect" in said
+    change(cluster, "subnet", EXTERNAL, natOutgoing=False)
+    cluster.settle()
     assert "Nothing is wrong." in run(ko_argv(cluster.plan, "status"))

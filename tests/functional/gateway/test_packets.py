@@ -9,7 +9,9 @@ from typing import Any
 import pytest
 
 from ovnloom.plugins.acl.plugin import AclPlugin
+from ovnloom.plugins.acl.settings import AclConfig
 from ovnloom.plugins.vip.plugin import VipPlugin
+from ovnloom.sdk import ClusterConfig
 from ovnloom.sdk.testing import pod
 from tests.agent.conftest import Bed, a_node, bed
 from tests.agent.node import sh
@@ -60,6 +62,27 @@ async def test_a_private_subnet_asks_and_is_not_asked(live: LiveCluster) -> None
         await live.apply(service(clusterIPs=list(CLUSTER_IPS), ports=[{"port": 53, "protocol": "UDP"}]), *ends)
         for family, address in zip((4, 6), CLUSTER_IPS, strict=True):
             assert await ask(inner, address, port=53) == live.address("inner", family)
+
+
+async def test_without_private_egress_it_asks_only_the_allowed_subnets(bed: Bed) -> None:
+    """Nodes and the allowed Subnets still get their replies."""
+    plugin = AclPlugin(AclConfig(private_egress=False), ClusterConfig())
+    async with live_cluster(bed, plugin) as live, AsyncExitStack() as stack:
+        friends = subnet("friends", 23)
+        shut = subnet("shut", 21, private=True, natOutgoing=True, allowSubnets=friends["spec"]["cidrBlock"].split(","))
+        homes = {"inner": "shut", "neighbour": "shut", "friend": "friends", "other": "open"}
+        await live.apply(shut, friends, subnet("open", 22), *(member(name, home) for name, home in homes.items()))
+        inner = live.spaces["inner"]
+        for space in (live.outside, *map(live.spaces.__getitem__, homes)):
+            await stack.enter_async_context(listening(space))
+        for family, outside in zip((4, 6), OUTSIDE, strict=True):
+            own = live.address("inner", family)
+            for name in ("neighbour", "friend"):
+                assert await ask(inner, live.address(name, family)) == own
+                assert await ask(live.spaces[name], own) == live.address(name, family)
+            assert await ask(NODE, own)
+            assert await is_unanswered(inner, live.address("other", family))
+            assert await is_unanswered(inner, outside)
 
 
 async def test_an_open_udp_flow_follows_nat_outgoing(live: LiveCluster) -> None:
