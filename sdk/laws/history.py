@@ -9,8 +9,8 @@ from typing import TYPE_CHECKING, Any, cast
 
 import msgspec
 
-from ovnloom.core.kube.kinds import IPS, NODES, Ip
-from ovnloom.core.kube.names import ALLOCATED, IP_ADDRESS, LOGICAL_SWITCH, MAC_ADDRESS
+from ovnloom.core.kube.kinds import IPS, NODES, PODS, Ip
+from ovnloom.core.kube.names import ALLOCATED, ANNOTATION, IP_ADDRESS, LOGICAL_SWITCH, MAC_ADDRESS
 from ovnloom.core.process import admission
 from ovnloom.sdk.laws.clusters import Cluster, Refused
 from ovnloom.sdk.laws.edits import Edit, edits_of
@@ -26,6 +26,7 @@ if TYPE_CHECKING:
     from ovnloom.sdk.laws.scenario import Scenario
 
 ADDRESS_ANNOTATIONS = (ALLOCATED, IP_ADDRESS, MAC_ADDRESS, LOGICAL_SWITCH)
+LAST_VPC = ANNOTATION + "vpc"  # of a Service
 DELETIONS, RESTARTS = 0.25, 0.3  # shares of the steps
 BYSTANDER = "bystander"
 TENANT: Sequence[Manifest] = (
@@ -162,11 +163,24 @@ def _without_history(scenario: Scenario, cluster: Cluster, life: Life) -> FakeCl
     given = [*_bare_nodes(cluster), *_of_api_server(cluster)]
     manifests = {identity(manifest): manifest for manifest in given} | life.present
     for manifest in manifests.values():
-        fresh.put(merged(manifest, {"metadata": _identifying(cluster.get(manifest) or manifest)}))
+        stored = cluster.get(manifest) or manifest
+        metadata = _identifying(stored)
+        if manifest["kind"] == "Service" and not _has_pod_endpoint(cluster, life):
+            metadata["annotations"] = {key: value for key, value in stored["metadata"].get("annotations", {}).items() if key == LAST_VPC}
+        fresh.put(merged(manifest, {"metadata": metadata}))
     for ip in cast("list[Ip]", cluster.caches[IPS.resource].all()):
         fresh.put({"apiVersion": IPS.api_version, "kind": IPS.kind, **plain(ip)})
     fresh.settle()
     return fresh
+
+
+def _has_pod_endpoint(cluster: Cluster, life: Life) -> bool:
+    """Returns whether an EndpointSlice has the address of a Pod. Without one, a Service stays in its last Vpc on purpose."""
+    of_pods = set[str]()
+    for pod in cluster.caches[PODS.resource].all():
+        of_pods.update(pod.metadata.annotations.get(IP_ADDRESS, "").split(","))
+    endpoints = chain.from_iterable(one.get("endpoints") or () for one in life.present.values() if one["kind"] == "EndpointSlice")
+    return any(of_pods.intersection(endpoint.get("addresses", ())) for endpoint in endpoints)
 
 
 def _all_is_published(fresh: FakeCluster) -> bool:
