@@ -26,7 +26,7 @@ from tests.functional.probes import IN_A_ROW, PATIENCE, SILENCE, wait_for_revali
 
 SCHEMA = "/usr/share/openvswitch/vswitch.ovsschema"
 NETWORK = "net1"  # the physical network, by bridge ``br-net1`` on each node
-_sequence_numbers = count()
+_sequence_numbers = count(1)  # with 0 an echo reply is all zeros, which does not pass a stateful ACL of the userspace datapath
 
 
 @dataclass
