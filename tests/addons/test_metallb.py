@@ -121,7 +121,7 @@ def nics(cluster: Cluster) -> Iterator[None]:
 
 @contextmanager
 def provider_network(cluster: Cluster) -> Iterator[None]:
-    with applied(cluster, custom("ProviderNetwork", "net1", defaultInterface="eth2"), custom("Vlan", "flat", id=0, provider="net1")):
+    with applied(cluster, example(PAGE, "kind: ProviderNetwork")):
         cluster.wait("condition=Ready", "provider-network/net1")
         yield
     cluster.delete("provider-network", "net1")
