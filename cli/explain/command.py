@@ -50,7 +50,7 @@ def as_text(report: Report, now: datetime | None = None) -> str:
     if report.facts:
         lines += ["", "to know", *table([(plugin, message) for plugin, message in report.facts])]
     if report.events:
-        lines += ["", "warnings", *(f"  {event}" for event in report.events)]
+        lines += ["", "warnings of the past, from Events", *(f"  {event}" for event in report.events)]
     return "\n".join(lines)
 
 

@@ -10,6 +10,7 @@ from ovnloom.core.desired.diff import is_desired
 from ovnloom.core.desired.node_groups import is_node_group
 from ovnloom.core.desired.store import row_key
 from ovnloom.core.desired.values import AddressLease, Contribution, MapEntries, Row, SetElement
+from ovnloom.core.ipam.refusals import NO_ADDRESS
 from ovnloom.core.kube.resource import Key, Object
 from ovnloom.core.ovn.keys import RowKey
 from ovnloom.core.ovn.rows import FormerRow, ReplicaRow
@@ -40,6 +41,7 @@ class Findings:
 
     *waits*: Subnets and pools that have no address for it yet. *warnings*: errors that keep nothing from being applied.
     *stands*: the object has errors, and its last good state is still in the database.
+    *address_refused*: it does not get the address that it asks for. Its *lease* is then an earlier one.
     """
 
     obj: Object | None
@@ -50,6 +52,7 @@ class Findings:
     facts: Sequence[tuple[str, str]] = ()
     warnings: Collection[str] = ()
     stands: bool = False
+    address_refused: bool = False
 
     @property
     def messages(self) -> Sequence[str]:
@@ -94,6 +97,7 @@ class DryRunResult:
             tuple(self._facts(obj)),
             warnings,
             bool(errors) and any(row.owner_tag.partition("/")[2] == obj.metadata.uid for row in self.dry_run.database.replica.owned()),
+            any(failure.key == key and failure.reason == NO_ADDRESS for failure in self.dry_run.failures),
         )
 
     def _facts(self, obj: Object) -> Iterator[tuple[str, str]]:

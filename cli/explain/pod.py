@@ -119,7 +119,7 @@ def _address(facts: Facts) -> Stage:
         return Stage("address", State.DONE, detail, at=facts.recorded or facts.annotated_at(ALLOCATED))
     if findings.lease is None and facts.subnets:
         return _blocked("address", f"{facts.name} gets no address: {'; '.join(facts.subnets.values())}")
-    if findings.lease is None and findings.errors:
+    if findings.errors and (findings.lease is None or findings.address_refused):
         return _blocked("address", f"{facts.name} is not served: {error_text(findings)}")
     if reason := why_no_leader(facts.cluster):
         return _blocked("address", f"{facts.name} gets no address: {reason}")

@@ -26,7 +26,7 @@ def flows(cluster: Cluster, words: list[str]) -> None:
     parser = Parser("kubectl ko flows", description="Shows new connections and dropped packets. See also: kubectl ko flows suggest -h")
     parser.add_argument("-n", "--namespace", help="one end is in this Namespace; default: all that you may see")
     parser.add_argument("-A", "--all-namespaces", dest="namespace", action="store_const", const=None, help="the default")
-    parser.add_argument("--pod", metavar="[NAMESPACE/]NAME", help="one end is this Pod, workload or Service")
+    parser.add_argument("--pod", metavar="[[KIND/]NAMESPACE/]NAME", help="one end is this Pod, workload, machine or Service")
     parser.add_argument("--verdict", choices=("allowed", "dropped", "sent"), type=str.lower)
     parser.add_argument("--port", type=int, help="of the destination or its Service")
     parser.add_argument("--since", type=duration, help="such as 30s or 2h; default: 5m, or only new flows with --follow")
@@ -35,7 +35,7 @@ def flows(cluster: Cluster, words: list[str]) -> None:
     parser.add_argument("-f", "--follow", action="store_true")
     parser.add_argument("-o", "--output", choices=("text", "json"), default="text", help="json: one flow a line")
     options = parser.parse_args(words)
-    namespace, _, pod = (options.pod or "").rpartition("/")
+    *_, namespace, pod = "", *(options.pod or "").split("/")  # explain and trace name a kind first
     if namespace and options.namespace not in (None, namespace):
         raise UsageError("--pod and --namespace name different Namespaces")
     query = {name: getattr(options, name) for name in ("verdict", "port", "limit")}

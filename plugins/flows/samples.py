@@ -17,6 +17,7 @@ MAX_SAMPLES = 5_000  # different ones in a report
 PROTOCOLS = {1: "icmp", 6: "tcp", 17: "udp", 58: "icmp", 132: "sctp"}
 ARP = 0  # in place of an IP protocol
 _WITH_PORTS, _TCP, _IPV6_FRAGMENT = (6, 17, 132), 6, 44
+_DHCP_CLIENTS = ((17, 68), (17, 546))  # protocol and port
 _FIN_OR_RST = 0b101
 _ICMPV6, _DISCOVERY = 58, range(133, 138)
 _REPLY, _INVALID, _DNAT = 1 << 3, 1 << 4, 1 << 7  # of ct_state
@@ -84,8 +85,10 @@ def read(metadata: Mapping[str, int], frame: bytes) -> Sample | None:
     point = _reported_point(sampled_at, state, metadata, version)
     if point is None:
         return None
-    if point is Point.ARRIVAL and metadata.get(ovn.FLAGS, 0) & ovn.LOOPBACK:  # a Pod has asked itself through a Service
-        source = destination
+    if point is Point.ARRIVAL and metadata.get(ovn.FLAGS, 0) & ovn.LOOPBACK:
+        if (protocol, port) in _DHCP_CLIENTS:  # OVN's own reply
+            return None
+        source = destination  # a Pod has asked itself through a Service
     vip, vip_port = "", 0
     if state & _DNAT and point in (Point.DEPARTURE, Point.EGRESS_ACL):
         vip, vip_port = _original_destination(metadata, version)

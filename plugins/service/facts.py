@@ -68,7 +68,9 @@ def client_address_warnings(service: Service, found: Iterable[Target], view: Vie
         if subnet and subnet.metadata.annotations.get(SEES_CLIENTS) == "true":
             continue
         if subnet and subnet.spec.vlan and not subnet.routed_by_vpc:
-            settings = "set spec.enableExternalLBAddress of the Subnet, and func.ENABLE_OVN_LB_PREFER_LOCAL of the chart"
+            settings = "set func.ENABLE_OVN_LB_PREFER_LOCAL of the chart"
+            if not subnet.spec.enable_external_lb_address:
+                settings += ", and spec.enableExternalLBAddress of the Subnet"
             yield f"{problem} on the VLAN would not pass the node; to keep the client's address, {settings}"
         elif subnet and subnet.spec.gateway_type == "centralized":
             yield f"{problem} may leave through the gateway node; {fix} with spec.gatewayType: distributed"

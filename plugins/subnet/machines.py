@@ -115,7 +115,9 @@ def explain(namespace: str, name: str, view: View) -> Iterator[str]:
     pods, instance = pods_of_machine(namespace, name, view), view.get(INSTANCES, name, namespace)
     for pod in pods:
         state = (instance.status.migration_state if instance else None) or MigrationState()
-        verb = "is migrating to" if instance and _is_target(pod, instance, state, view) else "runs in"
+        verb = "waits for" if pod.status.phase == "Pending" else "runs in"
+        if instance and _is_target(pod, instance, state, view):
+            verb = "is migrating to"
         yield f"{verb} pod {pod.metadata.name} on node {pod.spec.node_name}; for its network, explain pod/{namespace}/{pod.metadata.name}"
     if not pods:
         yield "has no running pod"

@@ -234,7 +234,7 @@ def test_a_drop_is_followed_live(pods: Pods, ko: Ko, record: Callable[[str, obje
     """Send from the database's own node: a tunnel may lose a datagram when another test's Pod starts (`tunnel-route-reload`)."""
     cluster, web, checkout, db = ko.cluster, pods["web"], pods["checkout"], pods["db"]
     assert checkout.node == db.node
-    words = ko_argv(cluster.plan, "flows", "--pod", f"shop/{db.name}", "--verdict=dropped", "--since=1h", "--follow")
+    words = ko_argv(cluster.plan, "flows", "--pod", f"pod/shop/{db.name}", "--verdict=dropped", "--since=1h", "--follow")
     with subprocess.Popen(["timeout", "120", *words], stdout=subprocess.PIPE, text=True) as watch:
         assert watch.stdout and any(f"shop/{web.name} -> shop/{db.name} 5432/tcp" in line for line in watch.stdout)
         script = f"echo ready; while read port; do echo >/dev/udp/{db.addresses[cluster.families[0]]}/$port; done"

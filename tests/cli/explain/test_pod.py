@@ -116,6 +116,11 @@ CASES: dict[str, tuple[pod.Facts, str, str]] = {
         "address",
         "pod shop/web gets no address: there is no Subnet blue; create it",
     ),
+    "its new address is taken": (
+        pod.Facts(FRESH, replace(FINDINGS, errors=("10.16.0.15 of subnet ovn-default is held by another",), address_refused=True), CLUSTER),
+        "address",
+        "is held by another",
+    ),
     "nobody serves pods": (
         pod.Facts(FRESH, Findings(None), CLUSTER),
         "address",

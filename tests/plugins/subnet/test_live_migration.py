@@ -11,8 +11,9 @@ from typing import Any
 
 import pytest
 
+from ovnloom.cli.explain.desired import DryRunResult
 from ovnloom.plugins.subnet.kubevirt import INSTANCES, MIGRATIONS, VIRTUAL_MACHINES
-from ovnloom.sdk import IPS, PODS
+from ovnloom.sdk import IPS, PODS, Key
 from ovnloom.sdk.names import ANNOTATION, IP_ADDRESS, MAC_ADDRESS, MACHINE_PODS, NETWORKS
 from ovnloom.sdk.testing import FakeCluster, node, pod
 from tests.copies import built_once, default_cluster
@@ -418,6 +419,16 @@ def test_nothing_is_left_of_a_machine_that_is_deleted_while_it_moves(cluster: Fa
     for its_pod in (db.pod, db.target):
         cluster.delete(PODS, its_pod["metadata"]["name"], "lab")
     assert not db.addresses and [cluster.rows(table) for table in tables] == before
+
+
+def test_explain_says_that_a_machine_waits_for_an_address(cluster: FakeCluster, db: Machine) -> None:
+    db.stop()
+    cluster.apply(pod("other", "lab", annotations={IP_ADDRESS: "10.16.0.99"}))
+    db.start(**{IP_ADDRESS: "10.16.0.99"})
+    cluster.apply(db.pod | {"status": {"phase": "Pending"}})
+    assert cluster.ask("explain", VIRTUAL_MACHINES, "db", "lab")[0].startswith("waits for pod")
+    findings = DryRunResult(cluster, known=True).of(Key(PODS.resource, "lab", db.pod["metadata"]["name"]), PORT)
+    assert findings.lease and findings.address_refused
 
 
 def test_explain_names_the_pods_and_addresses_of_a_machine(cluster: FakeCluster, db: Machine) -> None:
