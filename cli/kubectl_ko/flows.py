@@ -35,7 +35,8 @@ def flows(cluster: Cluster, words: list[str]) -> None:
     parser.add_argument("-f", "--follow", action="store_true")
     parser.add_argument("-o", "--output", choices=("text", "json"), default="text", help="json: one flow a line")
     options = parser.parse_args(words)
-    *_, namespace, pod = "", *(options.pod or "").split("/")  # explain and trace name a kind first
+    qualifier, _, pod = (options.pod or "").rpartition("/")
+    namespace = qualifier.rpartition("/")[2]  # explain and trace name a kind first
     if namespace and options.namespace not in (None, namespace):
         raise UsageError("--pod and --namespace name different Namespaces")
     query = {name: getattr(options, name) for name in ("verdict", "port", "limit")}
