@@ -14,6 +14,7 @@ from ovnloom.core.ipam import sized_pools
 from ovnloom.core.ipam.mac import mac_text
 from ovnloom.core.ipam.ranges import Ranges, of_entries
 from ovnloom.core.ipam.space import DEFAULT_POOL, Holding, Space
+from ovnloom.core.kube.kinds import IPS
 from ovnloom.core.kube.resource import Key
 
 VERSIONS = (4, 6)
@@ -105,7 +106,10 @@ class AddressConstraints(NamedTuple):
 
     def holder(self, holding: Holding) -> str:
         """Returns who has *holding*, as far as the one who asks may know."""
-        return str(holding.owner) if self.namespace in ("", holding.owner.namespace) else "an object outside this Namespace"
+        namespace = holding.owner.namespace
+        if holding.owner.resource == IPS.resource:  # a reservation or a stopped machine, whose port is <name>.<namespace>
+            namespace = holding.port.removesuffix(f".{holding.provider}").rpartition(".")[2]
+        return str(holding.owner) if self.namespace in ("", namespace) else "an object outside this Namespace"
 
 
 class SubnetLeases:
