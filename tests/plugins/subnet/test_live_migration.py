@@ -299,6 +299,7 @@ def test_a_clone_does_not_get_the_fixed_address_of_its_stopped_original(cluster:
     db.stop()
     clone.start(**{IP_ADDRESS: "10.16.0.15"})
     assert not clone.addresses and "10.16.0.15" in cluster.failures[-1].message
+    cluster = cluster.restarted()  # the IP object holds it now
     assert f"held by ips.kubeovn.io/{PORT}" in cluster.failures[-1].message
     cluster.apply(pod("stranger", annotations={IP_ADDRESS: "10.16.0.15"}))
     assert "held by an object outside this Namespace" in cluster.failures[-1].message
