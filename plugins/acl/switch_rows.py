@@ -98,8 +98,8 @@ def switch_rows(
     name = subnet.metadata.name
     if spec.private:
         admitted = "pass" if baseline else "allow-related"
-        yield from _private(name, spec, blocks, nodes, admitted, policies=policies)
-        yield from _open_egress(subnet, to_router, admitted) if private_egress else _closed_egress(subnet, admitted)
+        yield from _private(name, blocks, nodes, policies=policies)
+        yield from _to_anywhere(subnet, to_router, admitted) if private_egress else _only_between(subnet, admitted)
     if spec.acls:
         yield from _acls_of_spec(name, spec, blocks, view, baseline=baseline)
 
@@ -121,40 +121,41 @@ def snooping_acls(subnet: str) -> Iterator[Row]:
     yield switch_acl(subnet, "from-lport", IGMP_AFTER_BALANCING_PRIORITY, "igmp", "allow-stateless", after_balancing)
 
 
-def _private(
-    name: str, spec: SubnetSpec, blocks: tuple[net.Network, ...], nodes: Sequence[net.Network], admitted: str, *, policies: bool
-) -> Iterator[Row]:
-    """Yields the ACLs for senders outside the Subnet. The switch has one direction for what its Pods get and for what leaves it."""
+def _private(name: str, blocks: tuple[net.Network, ...], nodes: Sequence[net.Network], *, policies: bool) -> Iterator[Row]:
+    """Drops all but hairpins and the nodes. The switch has one direction for what its Pods get and for what leaves it."""
     nodes_priority = NODES_PRIORITY if policies else FROM_NODE_PRIORITY  # with policies, a Pod's own node has an ACL of its own
     log: Mapping[str, Value] = {**logged("drop"), "name": truncate_with_hash(name, NAME_BYTES)}
     yield switch_acl(name, "to-lport", KEPT_OUT_PRIORITY, "ip", "drop", log)
     yield switch_acl(name, "to-lport", ADMITTED_PRIORITY, HAIRPINNED, "allow-related")
     for block in blocks:
-        family = f"ip{block.version}"
         if node_blocks := [other for other in nodes if other.version == block.version]:
             for addresses in (*node_blocks, f"${node_addresses(block.version)}"):  # a kubelet asks with the node's own address
-                yield switch_acl(name, "to-lport", nodes_priority, f"{family}.src == {addresses}", "allow-related")
-        for source in dict.fromkeys(map(net.network, spec.allow_subnets)):
-            if source.version == block.version and source not in blocks:  # to any destination, which may be behind a gateway's Pod
-                yield switch_acl(name, "to-lport", ADMITTED_PRIORITY, f"{family}.src == {source}", admitted)
+                yield switch_acl(name, "to-lport", nodes_priority, f"ip{block.version}.src == {addresses}", "allow-related")
 
 
-def _open_egress(subnet: Subnet, to_router: str, admitted: str) -> Iterator[Row]:
-    """Lets the Pods of a private Subnet connect to anything, which may also be behind a gateway's Pod or the node."""
+def _to_anywhere(subnet: Subnet, to_router: str, admitted: str) -> Iterator[Row]:
+    """Admits a private Subnet and its ``allowSubnets`` for any destination, which may be behind a gateway's Pod or the node."""
     name = subnet.metadata.name
     for port in (to_router, localnet_port(name)) if subnet.spec.vlan else (to_router,):
         yield switch_acl(name, "to-lport", ADMITTED_PRIORITY, f'outport == "{port}" && ip', "allow-related")
-    for block in subnet.blocks:
-        yield switch_acl(name, "to-lport", ADMITTED_PRIORITY, f"ip{block.version}.src == {block}", admitted)
+    for source in dict.fromkeys(peer for _, peer in _pairs(subnet)):
+        yield switch_acl(name, "to-lport", ADMITTED_PRIORITY, f"ip{source.version}.src == {source}", admitted)
 
 
-def _closed_egress(subnet: Subnet, admitted: str) -> Iterator[Row]:
-    """Lets the Pods of a private Subnet connect only to each other and to its ``allowSubnets``."""
-    name = subnet.metadata.name
-    destinations = dict.fromkeys((*subnet.blocks, *map(net.network, subnet.spec.allow_subnets)))
-    for block, destination in product(subnet.blocks, destinations):
-        if block.version == destination.version:
-            yield switch_acl(name, "to-lport", ADMITTED_PRIORITY, _between(f"ip{block.version}", block, destination), admitted)
+def _only_between(subnet: Subnet, admitted: str) -> Iterator[Row]:
+    """Admits traffic within a private Subnet, and between it and its ``allowSubnets``."""
+    matches = []
+    for block, peer in _pairs(subnet):
+        family = f"ip{block.version}"
+        matches += [_between(family, block, peer), _between(family, peer, block)]
+    for match in dict.fromkeys(matches):
+        yield switch_acl(subnet.metadata.name, "to-lport", ADMITTED_PRIORITY, match, admitted)
+
+
+def _pairs(subnet: Subnet) -> Iterator[tuple[net.Network, net.Network]]:
+    """Yields each block of *subnet* with each of its own and allowed blocks of that family."""
+    peers = dict.fromkeys((*subnet.blocks, *map(net.network, subnet.spec.allow_subnets)))
+    return ((block, peer) for block, peer in product(subnet.blocks, peers) if block.version == peer.version)
 
 
 def _acls_of_spec(name: str, spec: SubnetSpec, blocks: tuple[net.Network, ...], view: View, *, baseline: bool) -> Iterator[Row]:

@@ -69,7 +69,8 @@ async def test_without_private_egress_it_asks_only_the_allowed_subnets(bed: Bed)
     plugin = AclPlugin(AclConfig(private_egress=False), ClusterConfig())
     async with live_cluster(bed, plugin) as live, AsyncExitStack() as stack:
         friends = subnet("friends", 23)
-        shut = subnet("shut", 21, private=True, natOutgoing=True, allowSubnets=friends["spec"]["cidrBlock"].split(","))
+        around_itself = ["10.20.0.0/15", "fd00:20::/31"]  # must not admit its Pods for other destinations
+        shut = subnet("shut", 21, private=True, natOutgoing=True, allowSubnets=[*friends["spec"]["cidrBlock"].split(","), *around_itself])
         homes = {"inner": "shut", "neighbour": "shut", "friend": "friends", "other": "open"}
         await live.apply(shut, friends, subnet("open", 22), *(member(name, home) for name, home in homes.items()))
         inner = live.spaces["inner"]
