@@ -114,6 +114,7 @@ def nics(cluster: Cluster) -> Iterator[None]:
         v4, v6 = datacentre.addresses(cluster.plan, 0, number_of(node)).split(",")
         cluster.on(node, "sysctl", "net.ipv6.conf.eth2.disable_ipv6=0")
         cluster.on(node, "sh", "-ec", f"ip address add {v4}/24 dev eth2; ip address add {v6}/64 dev eth2 nodad")
+    restart_speakers(cluster)  # they have to know eth2 before the first Service
     yield
     for node in cluster.plan.nodes:
         cluster.on(node, "ip", "address", "flush", "dev", "eth2")
