@@ -1,4 +1,4 @@
-"""Objects as KubeVirt writes them. KubeVirt itself runs in no test: names of fields, labels and phases are those of ``kubevirt.io/api``
+"""Objects as KubeVirt writes them. Names of fields, labels and phases are those of ``kubevirt.io/api``
 1.6, and the order of changes is that of its migration phases.
 """
 
