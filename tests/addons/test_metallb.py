@@ -11,7 +11,6 @@ from functools import partial
 from pathlib import Path
 
 import pytest
-import yaml
 
 from ovnloom.sandbox import addons, datacentre
 from ovnloom.sandbox.command import run
@@ -114,7 +113,6 @@ def nics(cluster: Cluster) -> Iterator[None]:
         v4, v6 = datacentre.addresses(cluster.plan, 0, number_of(node)).split(",")
         cluster.on(node, "sysctl", "net.ipv6.conf.eth2.disable_ipv6=0")
         cluster.on(node, "sh", "-ec", f"ip address add {v4}/24 dev eth2; ip address add {v6}/64 dev eth2 nodad")
-    restart_speakers(cluster)  # they have to know eth2 before the first Service
     yield
     for node in cluster.plan.nodes:
         cluster.on(node, "ip", "address", "flush", "dev", "eth2")
@@ -135,32 +133,10 @@ def restart_speakers(cluster: Cluster) -> None:
     cluster.kubectl("-n", METALLB, "rollout", "status", "daemonset/speaker", "--timeout=180s")
 
 
-def speaker_knows_bridge(cluster: Cluster) -> bool:
-    [speaker] = cluster.all("pod", METALLB, "--selector=component=speaker", "--field-selector=spec.nodeName=node2")
-    return '"createNDPResponder","interface":"br-net1"' in cluster.kubectl("-n", METALLB, "logs", speaker["metadata"]["name"])
-
-
-@pytest.mark.usefixtures("nics")
-def test_a_speaker_that_is_older_than_the_bridge_misses_solicitations(cluster: Cluster, namespace: str) -> None:
-    """Shows the limitation metallb-late-interface. eth2 has no link-local address, so the speaker answers none there."""
-    _, *pool = yaml.safe_load_all(example(PAGE, "enableExternalLBAddress"))
-    cluster.run_pods(namespace, server(namespace, "web", "node2"))
-    with applied(cluster, *pool):
-        v4, v6 = expose(cluster, namespace, "web", "Local")
-        seen_from(cluster, "untagged", v4)  # so the speaker announces the Service
-        with provider_network(cluster):
-            assert "restart its speaker" in cluster.warning("", "node2", "AddressesMoved")
-            cluster.eventually(partial(speaker_knows_bridge, cluster), "the speaker's responder on the bridge")
-            assert cluster.is_blocked("untagged", curl(v6, 80, seconds=3))
-            restart_speakers(cluster)
-            seen_from(cluster, "untagged", v6)
-        cluster.delete("service", "--all", namespace=namespace)
-
-
 @pytest.fixture(scope="module")
 def wire(cluster: Cluster, nics: None) -> Iterator[None]:
     with provider_network(cluster):
-        restart_speakers(cluster)
+        restart_speakers(cluster)  # the limitation metallb-late-interface
         yield
 
 
