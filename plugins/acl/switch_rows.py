@@ -138,7 +138,8 @@ def _to_anywhere(subnet: Subnet, to_router: str, admitted: str) -> Iterator[Row]
     name = subnet.metadata.name
     for port in (to_router, localnet_port(name)) if subnet.spec.vlan else (to_router,):
         yield switch_acl(name, "to-lport", ADMITTED_PRIORITY, f'outport == "{port}" && ip', "allow-related")
-    for source in dict.fromkeys(peer for _, peer in _pairs(subnet)):
+    sources = [peer for _, peer in _pairs(subnet)]
+    for source in dict.fromkeys(sources):
         yield switch_acl(name, "to-lport", ADMITTED_PRIORITY, f"ip{source.version}.src == {source}", admitted)
 
 
