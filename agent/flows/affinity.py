@@ -197,7 +197,8 @@ def _backend(flow: Update, pipeline: Pipeline) -> Backend | None:
 class _Writer:
     """Serves one connection to the bridge.
 
-    No restart moves a client: flows that are right stay as they are, and those that a new ovn-controller deletes are written again.
+    No restart moves a client: flows that are right stay as they are. Those that a new switch lacks, or that a new ovn-controller deletes,
+    are written again.
     """
 
     def __init__(self, pipeline: Pipeline, send: Send, changed: Callable[[], None], warn: Callable[[str], None]) -> None:
@@ -214,6 +215,12 @@ class _Writer:
         self._forgotten: set[bytes] = set()  # of these, what has been deleted before its time
         self._learned_counts = Counter[tuple[int, int]]()  # by table and cookie, as the switch limits them
         self._full: set[int] = set()  # cookies that have reached the limit since the last warning
+
+    def inherit(self, former: _Writer) -> None:
+        """Takes over the copy of the switch's memory. What this switch does not report is written again."""
+        self._learned = former._learned
+        self._learned_counts = former._learned_counts
+        self._forgotten = set(former._learned)
 
     def update(self, update: Update) -> None:
         if update.table in _LEARNED_TABLES:
@@ -319,6 +326,7 @@ class Affinity:
         self._switch, self._warn = switch, warn
         self._changes = Signal()
         self._writer: _Writer | None = None  # of the current OpenFlow connection
+        self._last_writer: _Writer | None = None  # stays while the layout of the bridge is unknown
         self._echo_lock = asyncio.Lock()
 
     async def run(self, pipeline: Pipeline) -> None:
@@ -339,9 +347,12 @@ class Affinity:
                 await self._echo()
 
     def _connected(self, pipeline: Pipeline, send: Send) -> _Writer:
-        self._writer = _Writer(pipeline, send, self._changes.changed, self._warn)
+        writer = _Writer(pipeline, send, self._changes.changed, self._warn)
+        if self._last_writer:
+            writer.inherit(self._last_writer)
+        self._writer = self._last_writer = writer
         self._changes.changed()
-        return self._writer
+        return writer
 
     async def _echo(self) -> None:
         if writer := self._writer:

@@ -11,11 +11,13 @@ from __future__ import annotations
 
 import asyncio
 import socket
+from collections.abc import Callable
 from functools import partial
 from ipaddress import IPv6Address
 from itertools import count
 from typing import NamedTuple
 
+from ovnloom.plugins.nat.failovers import Failovers
 from ovnloom.sdk import openflow
 from ovnloom.sdk.drivers import DriverContext, NodeDriver
 from ovnloom.sdk.flow_monitor import ADDED, INITIAL, REMOVED, Pattern, Send, Update
@@ -59,8 +61,10 @@ class _Served(NamedTuple):
 
 
 class _Announcer:
-    def __init__(self, switch: Switch, pipeline: Pipeline, send: Send) -> None:
-        self._switch, self._pipeline, self._send = switch, pipeline, send
+    """Calls *claimed* when this node has become the active gateway of further ports."""
+
+    def __init__(self, switch: Switch, pipeline: Pipeline, send: Send, claimed: Callable[[], None]) -> None:
+        self._switch, self._pipeline, self._send, self._claimed = switch, pipeline, send, claimed
         self._gateways: dict[bytes, _Port] = {}  # by flow: the ports that this node has claimed
         self._macs: dict[_Port, bytes] = {}
         self._served: dict[bytes, _Served] = {}  # by flow
@@ -104,6 +108,7 @@ class _Announcer:
                 self._gateways[update.flow] = _Port(router, number)
                 if update.event == ADDED:
                     self._new.add(update.flow)
+                    self._claimed()
 
     def _note_answer(self, update: Update, port: _Port) -> None:
         """Takes note of a flow that answers multicast solicitations. That of a distributed rule begins by setting the source MAC."""
@@ -182,6 +187,7 @@ class AnnouncementDriver(NodeDriver):
         super().__init__(context)
         self._announcer: _Announcer | None = None
         self._down = self._tunnels_down()
+        self._failovers = Failovers(context.workers)
         context.switch.watch(self._tunnels_down, self._tunnels_changed)
 
     def _tunnels_down(self) -> set[str]:
@@ -189,15 +195,18 @@ class AnnouncementDriver(NodeDriver):
 
     def _tunnels_changed(self) -> None:
         before, self._down = self._down, self._tunnels_down()
+        self._failovers.tunnels_changed(before, self._down)
         if self._announcer and before - self._down:
             self._announcer.announce_gateways()
 
     def _new_announcer(self, pipeline: Pipeline, send: Send) -> _Announcer:
-        self._announcer = _Announcer(self.context.switch, pipeline, send)
+        self._announcer = _Announcer(self.context.switch, pipeline, send, self._failovers.port_claimed)
         return self._announcer
 
     async def run(self) -> None:
-        await self.context.pipeline.keep(self._serve)
+        async with asyncio.TaskGroup() as tasks:
+            tasks.create_task(self._failovers.run())
+            tasks.create_task(self.context.pipeline.keep(self._serve))
 
     async def _serve(self, layout: Pipeline | Unsupported) -> None:
         switch = self.context.switch

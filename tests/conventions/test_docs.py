@@ -115,12 +115,12 @@ def test_differences_are_complete_lines() -> None:
 
 
 def test_limitations_are_complete_rows() -> None:
-    header = "| name | symptom | datapath | how you are told | what to do |"
+    header = "| name | symptom | how you are told | what to do |"
     rows = []
     for part in repository.text("docs/limitations.md").split(header)[1:]:
         rows += repository.table(header + part)[1:]
-    assert all(len(row) == 5 and all(row) and row[2] in ("kernel", "userspace", "both") for row in rows)
-    told = {row[0].strip("`"): row[3] for row in rows}
+    assert all(len(row) == 4 and all(row) for row in rows)
+    told = {row[0].strip("`"): row[2] for row in rows}
     assert len(told) == len(rows)
     for limitation in vars(limitations).values():
         if isinstance(limitation, Limitation):

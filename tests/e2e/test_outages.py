@@ -210,6 +210,7 @@ def test_the_node_of_the_active_gateway_loses_its_power(scene: Scene, record: Re
             scene.cluster.steady()
             scene.wait_for_replicas()
             scene.check()
+    assert "taken over gateway ports" in scene.cluster.warning("", first, "GatewayFailover")
 
 
 def test_without_snat_replies_come_back_by_either_replica(scene: Scene) -> None:

@@ -633,17 +633,34 @@ async def test_switches_hear_where_a_gateway_port_is(site: Site, bed: Bed, patch
     assert request[8:14].hex(":") == site.live.ovn.world.rows("Logical_Router_Port")["blue-external"]["mac"]
 
 
-async def test_switches_hear_it_again_when_a_node_returns(site: Site, bed: Bed) -> None:
-    """A node that was frozen has sent frames with the port's MAC address. A BFD session over a veth pair stands for its tunnel."""
-    capture, loop = await site.socket("router", socket.AF_PACKET), asyncio.get_running_loop()
-    capture.bind(("external", RARP))
-    await site.live.apply(manifest("Vpc", "blue", enableExternal=True), manifest("Subnet", "inside", vpc="blue", cidrBlock="10.66.0.0/24"))
-    await asyncio.wait_for(loop.sock_recv(capture, 99), 30)
+async def add_dead_peer(bed: Bed) -> None:
+    """Adds a BFD session that stands for the tunnel to another node. It is down while the link ``there`` is."""
     sh("ip", "link", "add", "here", "up", "type", "veth", "peer", "name", "there")
     bed.node.vsctl("add-br", "br-bfd", "--", "set", "Bridge", "br-bfd", f"datapath_type={bed.node.datapath}", "fail-mode=secure")
     for end in ("here", "there"):
         bed.node.vsctl("add-port", "br-bfd", end, "--", "set", "Interface", end, "bfd:enable=true")
     await asyncio.to_thread(bed.node.vsctl, "wait-until", "Interface", "here", "bfd_status:state=down")
+
+
+async def test_only_a_claim_after_a_failure_is_a_failover(site: Site, bed: Bed, monkeypatch: pytest.MonkeyPatch) -> None:
+    told = asyncio.Queue[str]()
+    monkeypatch.setattr(bed.agent.events, "warn", lambda kind, obj, reason, message: told.put_nowait(reason))
+    await site.live.apply(manifest("Vpc", "blue", enableExternal=True), manifest("Subnet", "inside", vpc="blue", cidrBlock="10.66.0.0/24"))
+    await asyncio.sleep(2)
+    await add_dead_peer(bed)
+    await asyncio.sleep(2)
+    assert told.empty()
+    await site.live.apply(manifest("Vpc", "lime", enableExternal=True), manifest("Subnet", "other", vpc="lime", cidrBlock="10.67.0.0/24"))
+    assert await asyncio.wait_for(told.get(), 30) == "GatewayFailover"
+
+
+async def test_switches_hear_it_again_when_a_node_returns(site: Site, bed: Bed) -> None:
+    """A node that was frozen has sent frames with the port's MAC address."""
+    capture, loop = await site.socket("router", socket.AF_PACKET), asyncio.get_running_loop()
+    capture.bind(("external", RARP))
+    await site.live.apply(manifest("Vpc", "blue", enableExternal=True), manifest("Subnet", "inside", vpc="blue", cidrBlock="10.66.0.0/24"))
+    await asyncio.wait_for(loop.sock_recv(capture, 99), 30)
+    await add_dead_peer(bed)
     with suppress(TimeoutError):
         while await asyncio.wait_for(loop.sock_recv(capture, 99), 2):  # the other announcements of the claim
             pass

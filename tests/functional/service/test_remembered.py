@@ -21,7 +21,7 @@ from ovnloom.sdk.pipeline import Pipeline
 from ovnloom.sdk.pipeline.releases import AFFINITY_TABLES
 from ovnloom.sdk.testing import pod
 from tests.agent.conftest import a_node, bed
-from tests.agent.node import sh
+from tests.agent.node import sh, wait
 from tests.functional.gateway.live import LiveCluster
 from tests.functional.loadbalancer.test_packets import Site, site
 from tests.functional.ovn.test_pipeline import bridge_flows, restart_controller
@@ -234,6 +234,21 @@ async def test_a_pod_reaches_itself_and_a_stream_needs_no_reply(served: Served) 
                 for _ in range(3):
                     await loop.sock_sendto(client, b"x", (vip, DATAGRAMS[1]))
                     assert await asyncio.wait_for(loop.sock_recv(sink, 9), PATIENCE) == b"x"
+
+
+async def test_clients_stay_when_the_switch_is_replaced(served: Served) -> None:
+    live, node = served.live, served.live.bed.node
+    await served.serve("w")
+    await served.ask(CONTROL)
+    await served.serve(PODS)
+    learned = served.learned(priority=2)
+
+    node.stop("ovs-vswitchd")
+    node.start_switch()
+    await asyncio.to_thread(node.vsctl, "set", "Open_vSwitch", ".", "external_ids:replaced=true")  # returns when it has its bridges
+    await asyncio.to_thread(wait, lambda: served.learned(priority=2) == learned, "the remembered clients", PATIENCE)
+    await live.settled()
+    assert set(await served.ask(CONTROL)) == {"w"}
 
 
 async def test_the_flows_return_after_restarts(served: Served) -> None:
