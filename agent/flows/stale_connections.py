@@ -7,7 +7,7 @@ no more: a deletion for a new VIP also hits the valid connections that lead ther
 
 The flows of the bridge tell of a change, and only on the nodes that can have such connections. Each stateful source NAT has a flow for
 untracked packets, as hardly anything else does, and each backend has one that detects hairpins. TCP connections to a former backend go
-on, unless a router no longer translates their replies (``router_backends.py``).
+on, unless they pass a router and the backend is not draining (``router_backends.py``).
 
 ovn-controller also gives the number of a VIP's former OpenFlow group to the next VIP that changes. Until the switch has revalidated, new
 connections to the first VIP then get a backend of the second, even one of the other family.
@@ -43,7 +43,6 @@ _NICIRA, _CT_FLUSH = 0x2320, 32
 _ORIGINAL, _REPLY, _ZONE, _MARK, _MARK_MASK = range(5)  # properties of that message
 _SOURCE, _DESTINATION, _SOURCE_PORT, _DESTINATION_PORT = range(4)  # of its tuples
 _NEW, _TRACKED = 0x01, 0x20  # in ct_state
-_REGISTERS = range(16)  # fields of the class 1
 _ETHERTYPES = (0x0800, 0x86DD)
 
 
@@ -161,7 +160,7 @@ class _Targets:
         if zone is None or backend in self._router_backends:
             return
         reply = _address(_SOURCE, backend.address) + tlv(_SOURCE_PORT, backend.port)
-        deletion = _deletion({_REPLY: reply}, socket.IPPROTO_TCP, balanced_too=True)
+        deletion = _deletion({_ORIGINAL: _address(_DESTINATION, backend.vip), _REPLY: reply}, socket.IPPROTO_TCP, balanced_too=True)
         self._send(EXPERIMENTER, deletion + tlv(_ZONE, struct.pack("!H", zone)) + _marked(BALANCED))
 
     def _is_stale(self, target: Target) -> bool:
@@ -280,10 +279,9 @@ def _target(flow: Update) -> Target | None:
 
 
 def _hairpin_backend(flow: Update, source: bytes) -> Backend | None:
-    """Such a flow matches packets from a backend to itself. Whole registers hold the VIP, and half of one holds its port."""
+    """Such a flow matches packets from a backend to itself."""
     address, port = flow.exact("ipv4_dst", "ipv6_dst"), flow.exact("udp_dst")
-    registers = [field for field in flow.fields if field.group == 1 and field.number in _REGISTERS]
-    vip, vip_port = (b"".join(field.value for field in registers if field.masked == masked) for masked in (False, True))
+    vip, vip_port = router_backends.hairpin_vip(flow)
     serves_udp = len(vip_port) == 4 if port else not flow.exact("ip_proto")
     is_hairpin = serves_udp and address and address == source and len(vip) == len(address)
     return Backend(vip, vip_port[2:], address, port) if is_hairpin else None

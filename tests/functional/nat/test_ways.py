@@ -423,11 +423,12 @@ async def receive(connection: socket.socket) -> bytes:
     return await asyncio.wait_for(asyncio.get_running_loop().sock_recv(connection, 1), PATIENCE)
 
 
-async def test_a_busy_tcp_connection_is_reset_when_its_forwarded_port_moves(site: Site) -> None:
-    """OVN deletes the connection while cached flows still make it again. The client would hang, because replies are not translated."""
+@pytest.mark.parametrize("shared", [False, True], ids=["alone", "behind another address too"])
+async def test_a_busy_tcp_connection_is_reset_when_its_forwarded_port_moves(site: Site, shared: bool) -> None:
+    """OVN deletes the connection while cached flows still make it again. The client would hang, or stay with the former target."""
 
-    def rule(target: str) -> dict[str, Any]:
-        return manifest("OvnDnatRule", "web", ovnEip="web", ipName=target, protocol="tcp", externalPort="80", internalPort=str(PORT))
+    def rule(target: str, name: str = "web") -> dict[str, Any]:
+        return manifest("OvnDnatRule", name, ovnEip=name, ipName=target, protocol="tcp", externalPort="80", internalPort=str(PORT))
 
     async def send_on_all() -> None:
         for opened, accepted in connections:
@@ -444,7 +445,10 @@ async def test_a_busy_tcp_connection_is_reset_when_its_forwarded_port_moves(site
     listener = await site.socket("old", socket.AF_INET6, socket.SOCK_STREAM)
     listener.bind(("::", PORT))
     listener.listen()
-    bystander, its_server = await tcp_connection(site, "client", "10.99.0.1", 80, listener)
+    bystanders = [await tcp_connection(site, "client", "10.99.0.1", 80, listener)]
+    if shared:
+        await live.apply(address("other", "external", 151), rule("old.d", "other"))
+        bystanders.append(await tcp_connection(site, "router", outside("external", 151)[0], 80, listener))
     live.bed.node.vsctl("set", "Open_vSwitch", ".", "other_config:max-idle=600000")  # an emulated machine is slow
     connections = [await tcp_connection(site, "router", one, 80, listener) for one in outside("external", 150)]
     await live.settled()
@@ -460,8 +464,9 @@ async def test_a_busy_tcp_connection_is_reset_when_its_forwarded_port_moves(site
         with pytest.raises(ConnectionResetError):
             opened.send(b"?")
             await receive(opened)
-    its_server.send(b"!")
-    assert await receive(bystander) == b"!"
+    for bystander, its_server in bystanders:
+        its_server.send(b"!")
+        assert await receive(bystander) == b"!"
 
 
 async def test_a_new_forwarded_port_ends_connections_only_until_the_switch_has_revalidated(site: Site) -> None:
