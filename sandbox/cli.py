@@ -395,6 +395,7 @@ def scale(
 @large.command()
 def whole(
     sizes: Annotated[str, typer.Option(help=f"Numbers of Pods, of {', '.join(map(str, bench_whole.SIZES))}.")] = "1000,5000",
+    vpcs: Annotated[str, typer.Option(help="Numbers of Vpcs on one external Subnet, to measure in place of --sizes.")] = "",
     beside: Annotated[str, typer.Option(help="A commit to measure in turns with this checkout.")] = "",
     controller: Annotated[str, typer.Option(help="Another controller to measure: a command line as in tests/bench/README.md.")] = "",
     crds: Annotated[Path | None, typer.Option(exists=True, dir_okay=False, help="The CRDs of that controller.")] = None,
@@ -408,8 +409,8 @@ def whole(
     plan, sides = plan_of(DEFAULT_NAME), [bench_whole.Side("this")]
     sides += [bench_whole.of_commit(plan.cache, beside)] if beside else []
     sides += [bench_whole.Side("other", command=controller, crds=crds)] if controller else []
-    options = [f"--rounds={rounds}", f"--churn={churn}", *(["--raft"] if raft else [])]
-    if not bench_whole.measure(plan, Board(), sides, numbers(sizes), options):
+    options = [f"--rounds={rounds}", *([] if vpcs else [f"--churn={churn}"]), *(["--raft"] if raft else [])]
+    if not bench_whole.measure(plan, Board(), sides, numbers(vpcs or sizes), options, vpcs=bool(vpcs)):
         raise typer.Exit(1)
 
 

@@ -17,11 +17,11 @@ from ovnloom.sandbox.plan import Plan
 from ovnloom.sandbox.progress import Board, run_steps
 from ovnloom.sandbox.roots import Root, earlier_product_root, product_root
 
-DRIVER = bench.DRIVER.with_name("whole.py")
+DRIVER, TENANTS_DRIVER = bench.DRIVER.with_name("whole.py"), bench.DRIVER.with_name("tenants.py")
 SHAPE = ("nodes", "subnets", "services", "policies")
 SIZES = {200: (20, 4, 20, 10), 1000: (100, 10, 100, 50), 5000: (200, 20, 500, 200), 20000: (500, 20, 2000, 800)}  # by Pods
 # The table leaves the rest to the JSON files.
-SHOWN = ("cpu_ms.northd", "cpu_ms.ovn-controller", "installed_ms.p50", "installed_ms.p99", "flows.", ".rss_mb.", ".relay")
+SHOWN = ("cpu_ms.northd", "cpu_ms.ovn-controller", "installed_ms.p50", "installed_ms.p99", "flows.", ".size.", ".rss_mb.", ".relay")
 COSTLY_NODES = ("northd/northd", "northd/lflow", "ovn-controller/logical_flow_output", "ovn-controller/lflow_output")
 
 
@@ -49,19 +49,24 @@ def of_commit(cache: Cache, revision: str) -> Side:
     return Side(name, folder)
 
 
-def measure(plan: Plan, board: Board, sides: Sequence[Side], sizes: Sequence[int], options: Sequence[str]) -> bool:
-    """*options* go to the driver. Returns whether no run had an error."""
+def pods_shape(pods: int) -> list[str]:
+    return [f"--pods={pods}", *(f"--{name}={count}" for name, count in zip(SHAPE, SIZES[pods], strict=True))]
+
+
+def measure(plan: Plan, board: Board, sides: Sequence[Side], sizes: Sequence[int], options: Sequence[str], *, vpcs: bool = False) -> bool:
+    """*sizes* are numbers of Pods, or of *vpcs*. *options* go to the driver. Returns whether no run had an error."""
+    driver = TENANTS_DRIVER if vpcs else DRIVER
     results: dict[str, dict[int, dict[str, Any]]] = {side.name: {} for side in sides}
     with bench.in_space(plan, board, install=True):
         run_steps(board, build.root_steps(plan.cache, list({side.ovn for side in sides})))
-        for pods in sizes:
-            words = [f"--pods={pods}", *(f"--{name}={count}" for name, count in zip(SHAPE, SIZES[pods], strict=True)), *options]
+        for size in sizes:
+            words = [*([f"--vpcs={size}"] if vpcs else pods_shape(size)), *options]
             for side in sides:
                 own = [*words, f"--scripts={side.checkout}/deploy/image/scripts"]
                 command = side.command or bench.controller(plan.cache, checkout=side.checkout)
-                name, crds = f"whole-{side.name}-{pods}", side.crds or side.checkout / bench.CRDS
+                name, crds = f"{driver.stem}-{side.name}-{size}", side.crds or side.checkout / bench.CRDS
                 ovn_root = side.ovn.path(plan.cache)
-                results[side.name][pods] = bench.drive(plan, board, name, own, driver=DRIVER, command=command, crds=crds, ovn_root=ovn_root)
+                results[side.name][size] = bench.drive(plan, board, name, own, driver=driver, command=command, crds=crds, ovn_root=ovn_root)
     board.console.print(table(results))
     return not any(result.get("error") for runs in results.values() for result in runs.values())
 

@@ -7,6 +7,7 @@ from hashlib import sha256
 
 from ovnloom.core.base.renamed import keep_older_names
 from ovnloom.core.kube.names import (
+    ADDRESS_RECORD,
     ALLOCATED,
     ANNOTATION,
     APPLIED_CIDR,
@@ -165,6 +166,7 @@ def is_own_address_set(name: str) -> bool:
 
 
 __all__ = [
+    "ADDRESS_RECORD",
     "ALLOCATED",
     "ALLOWED_NAMESPACES",
     "ALLOW_ANY_SENDER",

@@ -22,7 +22,7 @@ PACKET_IN, FLOW_MOD, MULTIPART_REPLY = 10, 14, 19
 CONTROLLER = 0xFFFFFFFD  # the port
 ALL_TABLES = 0xFF
 _SET_CONFIG, _MULTIPART_REQUEST, _SET_ASYNC, _METER_MOD = 9, 18, 28, 29
-_ADD, _MODIFY, _MODIFY_STRICT, _DELETE, _NOBODY = 0, 1, 2, 3, 0xFFFFFFFF
+_ADD, _MODIFY, _MODIFY_STRICT, _DELETE, _DELETE_STRICT, _NOBODY = 0, 1, 2, 3, 4, 0xFFFFFFFF
 _APPLY_ACTIONS, _VENDOR, _WHOLE_COOKIE = 4, 0x2320, 2**64 - 1
 _TELL_REMOVAL = 1
 _LEARN_IMMEDIATE, _LEARN_LOAD = 1 << 13, 1 << 11
@@ -53,11 +53,13 @@ FIELDS = {
     "arp_op": (_BASIC, 21, 2),
     "arp_spa": (_BASIC, 22, 4),
     "arp_tpa": (_BASIC, 23, 4),
+    "arp_sha": (_BASIC, 24, 6),
     "ipv6_src": (_BASIC, 26, 16),
     "ipv6_dst": (_BASIC, 27, 16),
     "icmpv6_type": (_BASIC, 29, 1),
     "icmpv6_code": (_BASIC, 30, 1),
     "nd_target": (_BASIC, 31, 16),
+    "nd_tll": (_BASIC, 33, 6),
     "tunnel_id": (_BASIC, 38, 8),
     **{f"reg{number}": (_NICIRA, number, 4) for number in range(16)},
     "ip_frag": (_NICIRA, 26, 1),
@@ -146,6 +148,11 @@ def add(flow: Flow) -> bytes:
 def delete(cookie: int, table: int = 0) -> bytes:
     """Deletes all flows with *cookie* from *table*."""
     return message(FLOW_MOD, _flow_mod(Flow(cookie, 0, {}, table=table), _DELETE, encoded_match({})))
+
+
+def delete_flow(flow: Flow) -> bytes:
+    """Deletes the one flow with the cookie, table, priority and match of *flow*."""
+    return message(FLOW_MOD, _flow_mod(flow._replace(actions=b""), _DELETE_STRICT, encoded_match(flow.match)))
 
 
 def bundle(changes: Iterable[bytes]) -> bytes:

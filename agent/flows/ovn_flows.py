@@ -9,7 +9,7 @@ from itertools import count
 from pathlib import Path
 
 from ovnloom.agent.base.metrics import OVN_UNSUPPORTED
-from ovnloom.agent.flows import affinity, external_arp, fragments, hairpin, neighbour_replies
+from ovnloom.agent.flows import affinity, broadcasts, external_arp, fragments, hairpin, neighbour_replies
 from ovnloom.agent.flows.stale_connections import StaleConnections
 from ovnloom.sdk import openflow
 from ovnloom.sdk.openflow import Flow
@@ -21,7 +21,8 @@ from ovnloom.sdk.switch.vswitchd import database_socket
 _COOKIES = (affinity.COOKIE, external_arp.COOKIE, fragments.COOKIE, hairpin.COOKIE, neighbour_replies.COOKIE)
 _TURNED_OFF = (
     "help for UDP fragments, first hairpin replies and ARP on VLANs, announcements of IPv6 NAT addresses and of gateway failovers, "
-    "moving UDP flows to a new backend or NAT target, remembering clients with session affinity, and the plugin flows"
+    "moving UDP flows to a new backend or NAT target, remembering clients with session affinity, "
+    "gratuitous ARP and other broadcasts on a VLAN with many Vpcs, and the plugin flows"
 )
 
 
@@ -62,12 +63,13 @@ class OvnFlows:
             if isinstance(layout, Pipeline):
                 tasks.create_task(self.stale_connections.run(layout))
                 tasks.create_task(self.affinity.run(layout))
+                tasks.create_task(broadcasts.Broadcasts(self._switch, layout).run())
 
     def _messages(self, layout: Pipeline | Unsupported, *, is_first: bool) -> bytes:
         """The first write also deletes the flows for another layout or of another release of ovnloom, in the same transaction."""
         changes = [openflow.delete(cookie, openflow.ALL_TABLES) for cookie in _COOKIES] if is_first else []
         if isinstance(layout, Unsupported):
-            return b"".join(changes)
+            return b"".join([*changes, openflow.delete(broadcasts.COOKIE, openflow.ALL_TABLES)])
         changes += map(openflow.add, self._flows(layout))
         mode = openflow.match_ports_of_fragments() if self._switch.userspace else b""
         return mode + openflow.bundle(changes)

@@ -115,6 +115,10 @@ class Cache(Generic[T]):
             raise LookupError(f"{self.kind.resource} has no index {index!r}, only {sorted(self._indexes)}")
         return [self._objects[key] for key in self._indexes[index].get(value, ())]
 
+    def count(self, index: str, value: str) -> int:
+        """How many objects ``select`` would find."""
+        return len(self._indexes[index].get(value, ()))
+
     def scan(self, index: str, value: str) -> Iterator[T]:
         """As ``select``, one by one. The cache must not change meanwhile."""
         return (self._objects[key] for key in self._indexes[index].get(value, ()))

@@ -38,6 +38,7 @@ EXCLUDE_IPS = ANNOTATION + "exclude_ips"
 IP_POOL = ANNOTATION + "ip_pool"
 IP_FAMILY = ANNOTATION + "ip_family"
 CHASSIS = ANNOTATION + "chassis"
+ADDRESS_RECORD = "ovnloom.io/address-"  # begins the annotations in which objects other than Pods record their addresses
 APPLIED_SPEC = "ovnloom.io/applied-rule"  # the last valid ``spec`` of a rule or gateway
 CONFIGURED_BY = "ovnloom.io/configured-by"  # on Pods: the plugin that writes their PodConfig; they do not start without it
 PORT_NAME = ANNOTATION + "port_name"

@@ -123,7 +123,7 @@ TABLES: dict[str, Table] = {
         assumed={"priority": "0"},
     ),
     "Load_Balancer": _BY_NAME,
-    "Load_Balancer_Group": _BY_NAME,
+    "Load_Balancer_Group": Table(key=("name",), shared=True),
     "Load_Balancer_Health_Check": Table(
         key=("vip",), parents=(ParentTable("Load_Balancer", "health_check"),), by_parent=True, unmarked=True
     ),

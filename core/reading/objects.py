@@ -68,6 +68,11 @@ class ObjectReads:
         self.reads["index", kind.resource, index, value] = None
         return self._cache(kind).scan(index, value)
 
+    def count(self, kind: Kind[T], index: str, value: str) -> int:
+        """Returns how many objects ``select`` would find, in constant time. Since API 1.5."""
+        self.reads["index", kind.resource, index, value] = None
+        return self._cache(kind).count(index, value)
+
     def list(self, kind: Kind[T]) -> Iterable[T]:
         """All objects of *kind*, ordered by name. The hook is called again when any of them changes, so prefer ``select`` if there may be
         many.

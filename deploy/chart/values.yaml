@@ -50,6 +50,7 @@ networking:
   OVN_SB_PROBE_INTERVAL: 60000  # the same for the southbound database
   OVN_NORTHD_PROBE_INTERVAL: 5000  # ms of silence after which ovn-northd checks whether the databases are alive
   OVN_NORTHD_N_THREADS: 1  # how many threads ovn-northd uses
+  OVN_MONITOR_ALL: true  # false: a node reads only the southbound rows of the Vpcs that it serves. For clusters with hundreds of Vpcs
   OVN_REMOTE_PROBE_INTERVAL: 10000  # ms of silence after which a node checks whether the southbound database is alive
   OVN_REMOTE_OPENFLOW_INTERVAL: 180  # s of silence after which ovn-controller checks whether the switch of its node is alive
   ELECTION_TIMER: 5000  # ms without a leader until the databases elect one; used when their cluster is created

@@ -34,7 +34,6 @@ from ovnloom.sdk import (
     Object,
     Plugin,
     Problem,
-    Row,
     SpecDefault,
     Subnet,
     View,
@@ -48,7 +47,7 @@ from ovnloom.sdk import (
     recorded_ip_object,
     with_restored_addresses,
 )
-from ovnloom.sdk.forwarded import SUBNETS_BY_BALANCING, balancer_group
+from ovnloom.sdk.forwarded import SUBNETS_BY_BALANCING
 from ovnloom.sdk.names import DEFAULT_PROVIDER, LOGICAL_ROUTER, LOGICAL_SWITCH
 from ovnloom.sdk.services import unchecked_endpoints
 from ovnloom.sdk.tenants import NOT_ALLOWED
@@ -99,7 +98,6 @@ class ServicePlugin(Plugin):
     def desired_state(self, obj: Object, view: View) -> Iterable[Contribution]:
         match obj:
             case Cluster():
-                yield from self._balancer_groups(view)
                 if view.select(SERVICES, "local node ports", "true"):
                     yield from map(rows.own_addresses, clients(view))
             case Subnet():
@@ -139,16 +137,6 @@ class ServicePlugin(Plugin):
     @hookimpl
     def trace(self, packet: Arrival, view: View) -> Iterable[Hop]:
         return trace.hop(packet, view, self.cluster)
-
-    def _balancer_groups(self, view: View) -> Iterator[Row]:
-        """Yields the groups of all Vpcs. A group is of all Subnets of a Vpc, so none of them is its owner."""
-        vpcs = {subnet.spec.vpc or self.cluster.router for subnet in view.list(SUBNETS) if self._has_load_balancers(subnet, view)}
-        groups = set()
-        for vpc in vpcs:
-            groups.add(balancer_group(vpc, view, routed=False))
-            groups.add(balancer_group(vpc, view, routed=True))
-        for group in sorted(groups):
-            yield Row(group.table, {"name": group.key})
 
     def _service(self, service: Service, view: View) -> Iterator[Contribution]:
         targets = served_targets(service, view, self.cluster)

@@ -61,7 +61,10 @@ def own_addresses(client: Client) -> MapEntries:
     return MapEntries(chassis(client.chassis), "variables", first)
 
 
-def on_switch(subnet: Subnet, vpc: str, view: View) -> Iterator[SetElement]:
+def on_switch(subnet: Subnet, vpc: str, view: View) -> Iterator[Row | SetElement]:
+    """Yields the groups of *vpc*, which its Subnets share, and puts them on the switch of *subnet*."""
+    for group in sorted({balancer_group(vpc, view), balancer_group(vpc, view, routed=True)}):
+        yield Row(group.table, {"name": group.key})
     for group in sorted({balancer_group(vpc, view), balancer_group(vpc, view, routed=subnet.on_router)}):
         yield SetElement(RowKey("Logical_Switch", subnet.metadata.name), "load_balancer_group", group)
 

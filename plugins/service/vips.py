@@ -6,7 +6,7 @@ from collections.abc import Callable, Iterator
 
 from ovnloom.plugins.service import rows
 from ovnloom.plugins.service.model import SwitchLbRule
-from ovnloom.sdk import SUBNETS, Fields, Kind, Object, SetElement, Subnet, View, net, register_limit, shown
+from ovnloom.sdk import SUBNETS, Fields, Kind, Object, Row, SetElement, Subnet, View, net, register_limit, shown
 
 BALANCED = "switch_lb_vip"
 ATTACHED = register_limit("Vip", "spec.attachSubnets", "entries", 100)
@@ -27,7 +27,7 @@ class Vip(Object):
 VIPS: Kind[Vip] = Kind("kubeovn.io", "v1", "vips", "Vip", Vip, namespaced=False, optional=True)
 
 
-def attached(vip: Vip, view: View, has_balancers: Callable[[Subnet], bool]) -> Iterator[SetElement]:
+def attached(vip: Vip, view: View, has_balancers: Callable[[Subnet], bool]) -> Iterator[Row | SetElement]:
     """The balancers on the switches of the Subnets that *vip* lists. *has_balancers* tells whether a Subnet has balancers by itself."""
     spec = vip.spec
     own_subnet = view.get(SUBNETS, spec.subnet) if spec.attach_subnets and spec.subnet else None

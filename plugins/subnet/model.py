@@ -5,7 +5,6 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping
 from functools import lru_cache
 
-import msgspec
 from msgspec.structs import replace
 
 from ovnloom.sdk import NODES, VPCS, Subnet, View, net
@@ -53,7 +52,7 @@ def fields_with_defaults(subnet: Subnet) -> dict[str, object]:
 
 
 def with_fields(subnet: Subnet, values: Mapping[str, object]) -> Subnet:
-    attributes = {field.encode_name: field.name for field in msgspec.structs.fields(subnet.spec)}
+    attributes = dict(zip(subnet.spec.__struct_encode_fields__, subnet.spec.__struct_fields__, strict=True))
     return replace(subnet, spec=replace(subnet.spec, **{attributes[name]: value for name, value in values.items()}))
 
 

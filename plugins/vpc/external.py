@@ -12,6 +12,7 @@ from typing import NamedTuple
 
 from msgspec.structs import replace
 
+from ovnloom.plugins.vpc.crowds import GATEWAY_LABEL, gateways_per_port, has_ports, why_no_room
 from ovnloom.plugins.vpc.default_gateway import GatewayConfig, config_of, listed_nodes
 from ovnloom.plugins.vpc.model import OVN_EIPS, VPCS, OvnEip, Vpc
 from ovnloom.plugins.vpc.rows import host_routes
@@ -39,13 +40,10 @@ from ovnloom.sdk import (
     with_restored_addresses,
 )
 from ovnloom.sdk.forwarded import narrow_subnets
-from ovnloom.sdk.names import ANNOTATION, CHASSIS, NO_ATTACHMENT, ROUTER_OF, in_ovn, localnet_port, report_key
+from ovnloom.sdk.names import CHASSIS, NO_ATTACHMENT, ROUTER_OF, in_ovn, localnet_port, report_key
 from ovnloom.sdk.ovn import derived_mac
 from ovnloom.sdk.routes import ONLY_EXTRA, untracked_at_localnet, wanted_external_subnets
 from ovnloom.sdk.uplinks import VLANS, mtu_options, switch_restarts, why_node_is_cut_off
-
-GATEWAY_LABEL = ANNOTATION + "external-gw"  # "true" on the gateway nodes of external ports
-MAX_GATEWAYS = 5  # of a port: the active one, and those that may take its place
 
 TOO_BIG = {4: "icmp4.type == 3 && icmp4.code == 4", 6: "icmp6.type == 2"}
 TOO_BIG_ROUTED = reserve_priority("Logical_Router_Policy", 29419, "an external port's ICMP errors about the MTU, where routes lead to it")
@@ -87,6 +85,8 @@ def subnet_names(vpc: Vpc, cluster: ClusterConfig, view: View) -> Sequence[str]:
 
 def ports_of(vpc: Vpc, cluster: ClusterConfig, view: View) -> list[ExternalPort]:
     """The ports in those of its external Subnets that are usable."""
+    if _why_no_room(vpc, cluster, view):
+        return []
     name, usable = vpc.metadata.name, []
     for subnet_name in subnet_names(vpc, cluster, view):
         if not _why_unusable(vpc, subnet_name, view) and (subnet := view.applied_subnet(subnet_name)):
@@ -106,6 +106,8 @@ def problems(vpc: Vpc, cluster: ClusterConfig, view: View) -> Iterator[str]:
         field = f"spec.{'extraExternalSubnets' if name in vpc.spec.extra_external_subnets else 'enableExternal'}"
         if reason := _why_unusable(vpc, name, view):
             yield f"{field}: {reason}"
+    if reason := _why_no_room(vpc, cluster, view):
+        yield f"spec.enableExternal: {reason}"
     for external_port in ports_of(vpc, cluster, view):
         if reason := _why_no_gateway(external_port, view):
             yield f"spec.enableExternal: no traffic can leave through Subnet {external_port.subnet.metadata.name}: {reason}"
@@ -164,7 +166,11 @@ def gateways(external_port: ExternalPort, view: View) -> Sequence[Gateway]:
 
     if any(not gateway.ready for gateway in usable) and sum(node.ready for node in view.list(CONDITIONED_NODES)) == 1:
         usable = [gateway for gateway in usable if gateway.ready] or usable
-    return sorted(usable, key=rank)[:MAX_GATEWAYS]
+    return sorted(usable, key=rank)[: gateways_per_port(view)]
+
+
+def count_gateway_nodes(cluster: ClusterConfig, view: View) -> int:
+    return len(_candidates(view, listed_nodes(cluster, view)))
 
 
 def gateway_candidates(view: View, config: GatewayConfig | None = None) -> Sequence[ConditionedNode]:
@@ -303,6 +309,17 @@ def _why_unusable(vpc: Vpc, name: str, view: View) -> str:
         if other.on_router and any(block.overlaps(external_block) for block in other.blocks for external_block in subnet.blocks):
             return f"{spec.cidr_block} of Subnet {name} overlaps Subnet {other.metadata.name} of this Vpc; one of them needs another block"
     return ""
+
+
+def _why_no_room(vpc: Vpc, cluster: ClusterConfig, view: View) -> str:
+    """A Vpc never loses the ports that it has, and does not read the others then. Releases up to 0.3.0 recorded only IP objects."""
+    name = vpc.metadata.name
+    if not vpc.spec.enable_external or name == cluster.router or has_ports(vpc):
+        return ""
+    for subnet in subnet_names(vpc, cluster, view):
+        if recorded_ip_object(view, view.vpc_ports(name, subnet)[0], vpc, subnet):
+            return ""
+    return why_no_room(vpc, count_gateway_nodes(cluster, view), view)
 
 
 def _why_no_gateway(external_port: ExternalPort, view: View) -> str:

@@ -8,6 +8,7 @@ from dataclasses import replace
 from ovnloom.plugins.vpc import (
     bfd,
     cluster_ips,
+    crowds,
     default_gateway,
     explain,
     external,
@@ -63,7 +64,7 @@ UNMANAGED = f"the label {UNMANAGED_ROUTER_LABEL} leaves it to another program; r
 
 class VpcPlugin(Plugin):
     name, if_unsupported, config_class = "vpc", FIELDS, VpcConfig
-    supported_fields = (f"Node.label {external.GATEWAY_LABEL}",)
+    supported_fields = (f"Node.label {crowds.GATEWAY_LABEL}",)
     cluster_object = True
     only_annotated = {SWITCH_PODS: []}  # it only looks them up
     _last_checked: tuple[Vpc | None, str] = None, ""  # with its first error: each Subnet of a new Vpc asks
@@ -72,15 +73,16 @@ class VpcPlugin(Plugin):
     def resource_kinds(self) -> Iterable[Kind[Object]]:
         config_map_names = {default_gateway.CONFIG_MAP_NAME, *(name.removeprefix("name ") for name in FIELDS[CONFIG_MAPS])}
         config_maps = replace(CONFIG_MAPS, namespace=self.cluster.namespace, render_if=lambda obj: obj.metadata.name in config_map_names)
-        node_indexes = {"external gateway": lambda node: [node.metadata.labels.get(external.GATEWAY_LABEL, "")]}
+        node_indexes = {"external gateway": lambda node: [node.metadata.labels.get(crowds.GATEWAY_LABEL, "")]}
         vpcs = replace(VPCS, indexes={**VPCS.indexes, **ports.indexes(self.cluster)})
         eip_indexes = {"gateway": lambda eip: [eip.spec.external_subnet or self.cluster.external_subnet] if eip.spec.type == "lsp" else []}
         nodes = replace(CONDITIONED_NODES, indexes={**CONDITIONED_NODES.indexes, **node_indexes})
+        subnet_indexes = {"on vlan": lambda subnet: [subnet.spec.vlan] if subnet.spec.vlan else []}
         eips = replace(OVN_EIPS, indexes=eip_indexes)
         return [
             vpcs,
             PEERED_VPCS,
-            SUBNETS_BY_BALANCING,
+            replace(SUBNETS_BY_BALANCING, indexes={**SUBNETS_BY_BALANCING.indexes, **subnet_indexes}),
             config_maps,
             VLANS,
             PROVIDER_NETWORKS,
@@ -114,13 +116,14 @@ class VpcPlugin(Plugin):
     def desired_state(self, obj: Object, view: View) -> Iterable[Contribution]:
         if isinstance(obj, Cluster):
             yield self._default_vpc()
+            yield from crowds.standby_policy(view)
             if (allowed := self.config.asymmetric_routing) is not None:
                 yield MapEntries(RowKey("NB_Global", "."), "options", {"use_ct_inv_match": str(not allowed).lower()})
         elif isinstance(obj, ConfigMap) and obj.metadata.name == default_gateway.CONFIG_MAP_NAME:
             gateways = frozenset(node.metadata.name for node in external.gateway_candidates(view, default_gateway.parse(obj.data)))
             yield from default_gateway.generated_network(obj, self.cluster, gateways, view)
-        elif isinstance(obj, Subnet) and (message := self._why_no_router(obj, view)):
-            raise Invalid(message, reason=SUBNETS.invalid_reason)
+        elif isinstance(obj, Subnet):
+            yield from self._subnet(obj, view)
         elif isinstance(obj, Vpc) and not obj.is_unmanaged:
             subnets = list(view.select(SUBNETS, "vpc", obj.metadata.name))
             if obj.metadata.deletion_timestamp:
@@ -192,6 +195,15 @@ class VpcPlugin(Plugin):
             subnets = [name for name in subnets if view.get(SUBNETS, name)]
         if subnets:
             yield model.in_use_message(obj, subnets)
+
+    def _subnet(self, subnet: Subnet, view: View) -> Iterator[Contribution]:
+        if message := self._why_no_router(subnet, view):
+            raise Invalid(message, reason=SUBNETS.invalid_reason)
+        if not subnet.spec.vlan or not view.count(VPCS, "external subnet", subnet.metadata.name):
+            return
+        yield from crowds.without_flooding(subnet, view)
+        if message := crowds.why_overloaded(external.count_gateway_nodes(self.cluster, view), view):
+            view.warn(message, "GatewaysOverloaded")
 
     def _routing(self, vpc: Vpc, subnets: Sequence[Subnet], external_ports: Sequence[ExternalPort], view: View) -> Iterable[Contribution]:
         """Yields static routes, policies, and the BFD sessions of both."""

@@ -13,13 +13,11 @@ from msgspec.structs import replace
 
 from ovnloom.core.base import net
 from ovnloom.core.desired.values import AddressLease, AddressRequest, Annotations
-from ovnloom.core.kube.names import NO_ATTACHMENT
+from ovnloom.core.kube.names import ADDRESS_RECORD, NO_ATTACHMENT
 
 if TYPE_CHECKING:
     from ovnloom.core.kube.resource import Object
     from ovnloom.core.reading.view import View
-
-PREFIX = "ovnloom.io/address-"
 
 
 class _Record(msgspec.Struct, omit_defaults=True):
@@ -32,7 +30,7 @@ class _Record(msgspec.Struct, omit_defaults=True):
 
 def _key(port: str) -> str:
     """Returns an annotation for each port. So a copy under another name does not ask for the addresses of the original."""
-    return PREFIX + sha256(port.encode()).hexdigest()[:8]
+    return ADDRESS_RECORD + sha256(port.encode()).hexdigest()[:8]
 
 
 def address_record(lease: AddressLease) -> Annotations:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import math
 import struct
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from typing import NamedTuple, TypeAlias, TypeVar
 
 from ovnloom.sdk import openflow
@@ -12,6 +12,7 @@ from ovnloom.sdk import openflow
 _INSTRUCTION_HEADER, _APPLY_ACTIONS = 8, 4
 _GROUP, _SET_FIELD, _EXPERIMENTER = 22, 25, 0xFFFF
 _LOAD, _RESUBMIT, _LEARN, _MASKED_LOAD, _CONNTRACK, _NAT, _CONTROLLER = 7, 14, 16, 33, 35, 36, 37  # subtypes of Open vSwitch's extensions
+_CLONE = 42
 _EXTENSION_HEADER = 10  # type, length, vendor and subtype
 _NAT_SOURCE, _NAT_IPV4, _NAT_IPV6 = 1, 1, 4  # a flag, and two bits for the first address of a range
 _LEARN_IMMEDIATE, _LEARN_LOAD, _LEARN_OUTPUT, _LEARN_BITS = 1 << 13, 1 << 11, 1 << 12, 0x3FF  # in the header of what learn sets
@@ -63,13 +64,19 @@ class ToController(NamedTuple):
         return list(_actions(self.userdata))
 
 
+class Clone(NamedTuple):
+    """Applies *actions* to a copy of the packet, as on the way from a switch to a router."""
+
+    actions: tuple[Action, ...]
+
+
 class Other(NamedTuple):
     """Any other action or instruction."""
 
     encoded: bytes
 
 
-Action: TypeAlias = SetField | Resubmit | Group | SourceNat | Learn | ToController | Other
+Action: TypeAlias = SetField | Resubmit | Group | SourceNat | Learn | ToController | Clone | Other
 Wanted = TypeVar("Wanted", bound=Action)
 
 
@@ -180,7 +187,12 @@ def _controller(body: bytes) -> ToController | None:
     return None
 
 
-_EXTENSIONS = {
+def _clone(body: bytes) -> Clone:
+    return Clone(tuple(_actions(body[6:])))
+
+
+_EXTENSIONS: dict[int, Callable[[bytes], Action | None]] = {
+    _CLONE: _clone,
     _LOAD: _load,
     _RESUBMIT: _resubmit,
     _LEARN: _learn,

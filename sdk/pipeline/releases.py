@@ -24,6 +24,13 @@ class Tables:
     lb_hairpin_reply: int
     snat_hairpin: int
     lb_affinity: int = 78
+    logical_to_physical: int = 65
+    mac_binding: int = 66
+
+    @property
+    def remote_output(self) -> int:
+        """The table after those that answer packets which are too large for a tunnel."""
+        return self.output + 2
 
 
 @dataclass(frozen=True, slots=True)
@@ -63,6 +70,7 @@ _25_03_0 = Release(
         "ls_in_acl_after_lb_eval": 18,
         "ls_in_acl_after_lb_action": 20,
         "ls_in_stateful": 21,
+        "ls_in_l2_lkup": 28,
         "ls_in_l2_unknown": 29,
         "ls_out_pre_acl": 2,
         "ls_out_pre_lb": 3,
@@ -105,6 +113,7 @@ _26_03_0 = Release(
         "ls_in_acl_after_lb_eval": 20,
         "ls_in_acl_after_lb_action": 22,
         "ls_in_stateful": 24,
+        "ls_in_l2_lkup": 32,
         "ls_in_l2_unknown": 33,
         "ls_out_pre_acl": 2,
         "ls_out_pre_lb": 3,
@@ -156,11 +165,13 @@ ECMP = "reg8"  # of a router: the group, and in the upper half its member
 INPORT_MAC = "xxreg0"  # of a router, from its first stage on
 INPORT_MAC_SHIFT = 64
 NEXT_HOP = {4: ("reg0",), 6: ("reg0", "reg1", "reg2", "reg3")}  # of a router, by IP version
+BOUND_ADDRESS = tuple(f"reg{number}" for number in range(8))  # a flow of the table mac_binding matches one or four of these
 OWN_ADDRESS = {4: ("reg5",), 6: ("reg4", "reg5", "reg6", "reg7")}  # that of its outport
 
 NO_PORT_ZONE = Bits(0, 0xFFFF)
 FIRST_ECMP_MEMBER = Bits(1 << 16, 0xFFFF << 16)
 MULTICAST_GROUP = 1 << 15  # in OUTPORT
+FLOOD, FLOOD_WITHOUT_ROUTERS = MULTICAST_GROUP, MULTICAST_GROUP + 4  # values of OUTPORT
 
 # In STAGE_BITS
 COMMIT = 1 << 1
@@ -183,9 +194,11 @@ BALANCED = 1 << 1  # in ct_mark: a load balancer has translated the connection
 EGRESS_STAGES_THAT_TRACK = 5  # no later stage of a switch or router recirculates
 ACL_PRIORITIES = range(1000, 33768)  # of the flows of ACLs
 DROP_EXTERNAL_ARP_PRIORITY = 70  # in ls_in_apply_port_sec. The exceptions have 75 and more
+ARP_WITHOUT_ROUTERS_PRIORITY = 72  # in ls_in_l2_lkup of a switch with broadcast-arps-to-all-routers=false
 ADVERTISE_NEIGHBOR = 3  # the opcode of the action nd_na
 
 # Tables that OVN does not use. deploy/image/scripts/flows.py has 250.
+MOVED_NEIGHBOURS_TABLE = 238
 NEIGHBOUR_REQUESTS_TABLE = 239
 FRAGMENTS_TABLE = 240
 SAMPLING_TABLES = (241, 242, 243, 244)

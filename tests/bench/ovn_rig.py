@@ -18,6 +18,7 @@ from rig import Rig, sh
 from wire import now, process
 
 CHASSIS, TUNNEL = "00000000-0000-4000-8000-000000000001", "172.31.0.2"  # of node1, as Bench.nodes registers it
+PHYSICAL_NETWORK = "net1"
 DATABASES = {"nb": "OVN_Northbound", "sb": "OVN_Southbound"}
 PORTS, RAFT_OFFSET = {"nb": 16410, "sb": 16420, "relay": 16490}, 5
 MEMBERS, ELECTION_MS = 3, 5000
@@ -39,6 +40,7 @@ class OvnRig(Rig):
     def __init__(self, scripts: Path, *places: Any) -> None:
         super().__init__(*places)
         self.scripts = scripts
+        self.node_options: list[str] = []  # what the chart's values would change
         self._allocator = "".join(re.findall(r"export (LD_PRELOAD=.*)", (scripts / "keeper.sh").read_text()))
 
     def database(self, name: str) -> None:
@@ -56,7 +58,7 @@ class OvnRig(Rig):
         return sh(shlex.join(self.argv(line)))
 
     def daemon(self, name: str, line: str) -> None:
-        line = line if name in ("conf", "vswitchd") else f"env {self._allocator} {line}"
+        line = line if name.endswith(("conf", "vswitchd")) else f"env {self._allocator} {line}"
         self.spawn(name, self.argv(f"{line} -vconsole:off --log-file={self.home}/{name}.vlog --unixctl={self.home}/{name}.ctl"))
 
     def tls_options(self) -> str:
@@ -72,22 +74,30 @@ class OvnRig(Rig):
         self.tool(f"ovn-nbctl --no-leader-only --db=unix:{self.home}/nb.sock set NB_Global . {options}")
         self.daemon("northd", f"ovn-northd {self.tls_options()} --ovnnb-db={self.remote('nb')} --ovnsb-db={self.remote('sb')}")
 
-    def start_node(self, ports: Iterable[str]) -> None:
-        self.tool(f"ovsdb-tool create {self.home}/conf.db /usr/share/openvswitch/vswitch.ovsschema")
-        self.daemon("conf", f"ovsdb-server --remote=punix:{self.home}/db.sock {self.home}/conf.db")
-        own = {"system-id": CHASSIS, "hostname": "node1", "ovn-remote": self.serve_nodes(), "ovn-encap-ip": TUNNEL}
-        ids = [
-            *(f"external_ids:{key}={value}" for key, value in own.items()),
-            *constants(self.scripts / "start-ovs.sh", "external_ids:ovn-"),
-        ]
+    def start_node(self, ports: Iterable[str], number: int = 1, *, prefix: str = "", physical: bool = False) -> Path:
+        """Starts the switch of a node, and returns the folder of its sockets. *prefix* begins the names of its processes."""
+        folder = self.home / prefix
+        folder.mkdir(exist_ok=True)
+        there, database = f"env OVS_RUNDIR={folder}", f"unix:{folder}/db.sock"
+        self.tool(f"ovsdb-tool create {folder}/conf.db /usr/share/openvswitch/vswitch.ovsschema")
+        self.daemon(f"{prefix}conf", f"ovsdb-server --remote=p{database} {folder}/conf.db")
+        own = {"system-id": f"{CHASSIS[:-12]}{number:012d}", "hostname": f"node{number}", "ovn-remote": self.serve_nodes()}
+        own["ovn-encap-ip"] = f"172.31.0.{number + 1}"
+        if physical:
+            own["ovn-bridge-mappings"] = f"{PHYSICAL_NETWORK}:br-{PHYSICAL_NETWORK}"
+        ids = [f"external_ids:{key}={value}" for key, value in own.items()]
+        ids += constants(self.scripts / "start-ovs.sh", "external_ids:ovn-")
+        ids += self.node_options
         commands = ["init", f"set Open_vSwitch . {' '.join(ids)}", "add-br br-int", "set Bridge br-int fail_mode=secure"]
+        commands += [f"add-br br-{PHYSICAL_NETWORK}"] if physical else []
         commands += (f"add-port br-int {port} -- set Interface {port} type=dummy external_ids:iface-id={port}" for port in ports)
-        self.tool(f"ovs-vsctl --retry -t 60 --no-wait {' -- '.join(commands)}")
-        self.daemon("vswitchd", f"ovs-vswitchd --enable-dummy=override --disable-system --disable-system-route unix:{self.home}/db.sock")
-        self.daemon("ovn-controller", f"ovn-controller {self.tls_options()} unix:{self.home}/db.sock")
+        self.tool(f"{there} ovs-vsctl --retry -t 60 --no-wait {' -- '.join(commands)}")
+        self.daemon(f"{prefix}vswitchd", f"{there} ovs-vswitchd --enable-dummy=override --disable-system --disable-system-route {database}")
+        self.daemon(f"{prefix}ovn-controller", f"{there} ovn-controller {self.tls_options()} {database}")
+        return folder
 
     def daemons(self) -> list[str]:
-        return [name for name in self.processes if name not in ("etcd", "apiserver", "conf")]
+        return [name for name in self.processes if not name.endswith(("etcd", "apiserver", "conf"))]
 
     def cpu(self) -> dict[str, float]:
         """Seconds, by the CPU clock of each process (clock_getcpuclockid(3)): /proc counts in steps of 10 ms."""
@@ -102,7 +112,7 @@ class OvnRig(Rig):
             await asyncio.sleep(0.1)
             used = self.cpu()
             # an idle ovs-vswitchd polls its ports
-            if any(used[name] - before[name] > IDLE_CPU * seconds * (20 if name == "vswitchd" else 1) for name in used):
+            if any(used[name] - before[name] > IDLE_CPU * seconds * (20 if name.endswith("vswitchd") else 1) for name in used):
                 since, before = now(), used
             if now() - began > PATIENCE:
                 raise TimeoutError("OVN does not settle")
@@ -116,8 +126,8 @@ class OvnRig(Rig):
         counts = {f"{name}/{node}": int(count) for name, nodes in found.items() for node, count in nodes if not INPUTS.match(node)}
         return collections.Counter(counts)
 
-    def openflow_count(self) -> int:
-        return int(re.findall(r"flow_count=(\d+)", self.tool("ovs-ofctl dump-aggregate br-int"))[0])
+    def openflow_count(self, prefix: str = "") -> int:
+        return int(re.findall(r"flow_count=(\d+)", self.tool(f"ovs-ofctl dump-aggregate unix:{self.home / prefix}/br-int.mgmt"))[0])
 
 
 class RaftRig(OvnRig):

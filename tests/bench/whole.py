@@ -98,7 +98,7 @@ class Nodes:
 
     def __init__(self, rig: OvnRig, node_of: dict[str, int]) -> None:
         self.rig, self.node_of = rig, node_of
-        self._chassis: dict[str, str] = {}  # UUIDs by host name
+        self.chassis: dict[str, str] = {}  # UUIDs by host name
         self._installed: dict[str, asyncio.Future[float]] = {}
         self._names: dict[str, str] = {}  # of interfaces, by UUID
 
@@ -109,19 +109,19 @@ class Nodes:
         self._claim(now(), await self.sb.call("monitor_cond", DATABASES["sb"], "ports", tables))
 
     def _claim(self, _: float, update: dict[str, Any]) -> None:
-        self._chassis |= {row["hostname"]: uuid for uuid, row in new_rows(update, "Chassis").items()}
+        self.chassis |= {row["hostname"]: uuid for uuid, row in new_rows(update, "Chassis").items()}
         claims = []
         for uuid, row in new_rows(update, "Port_Binding").items():
             port = row["logical_port"]
             node = port.removeprefix("node-") if port.startswith("node-") else f"node{self.node_of.get(port, 0) + 1}"
             if node != "node1":
-                columns = {"chassis": ["uuid", self._chassis[node]], "up": True}
+                columns = {"chassis": ["uuid", self.chassis[node]], "up": True}
                 claims.append({"op": "update", "table": "Port_Binding", "where": [["_uuid", "==", ["uuid", uuid]]], "row": columns})
         if claims:
             self.sb.send({"id": "claim", "method": "transact", "params": [DATABASES["sb"], *claims]})
 
-    async def start_switch(self) -> None:
-        self.rig.start_node(["node-node1", *(port for port, node in self.node_of.items() if node == 0)])
+    async def start_switch(self, *, physical: bool = False) -> None:
+        self.rig.start_node(["node-node1", *(port for port, node in self.node_of.items() if node == 0)], physical=physical)
         self.conf = await Ovsdb().connect(f"{self.rig.home}/db.sock")
         self.conf.listener = self._note_installed
         await self.conf.call("monitor_cond", "Open_vSwitch", "installed", {"Interface": [{"columns": ["name", "external_ids"]}]})
@@ -142,7 +142,12 @@ class Nodes:
             "Open_vSwitch",
             {"op": "insert", "table": "Interface", "uuid-name": "i", "row": interface},
             {"op": "insert", "table": "Port", "uuid-name": "p", "row": {"name": port, "interfaces": ["named-uuid", "i"]}},
-            {"op": "mutate", "table": "Bridge", "where": [], "mutations": [["ports", "insert", ["named-uuid", "p"]]]},
+            {
+                "op": "mutate",
+                "table": "Bridge",
+                "where": [["name", "==", "br-int"]],
+                "mutations": [["ports", "insert", ["named-uuid", "p"]]],
+            },
         )
         return await asyncio.wait_for(installed, PATIENCE)
 
@@ -253,22 +258,33 @@ async def whole(b: Bench, a: argparse.Namespace) -> None:
     scenario.report("peak", {"rss_mb": b.rig.memory("peak_mb")})
 
 
-def main() -> None:
-    p = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
+def parser(description: str | None) -> argparse.ArgumentParser:
+    """Returns a parser with the arguments that all drivers with OVN have."""
+    p = argparse.ArgumentParser(description=description, formatter_class=argparse.RawDescriptionHelpFormatter)
     for place in ("--controller", "--home", "--bin", "--root", "--out"):
         p.add_argument(place, required=True, help="as bench.py")
     p.add_argument("--crds", nargs="*", default=[])
     p.add_argument("--logs")
     p.add_argument("--scripts", type=Path, required=True, help="the image's scripts, from which OVN's options are read")
-    for name, default in {"pods": 1000, "nodes": 100, "subnets": 10, "services": 100, "policies": 50, "rounds": 3}.items():
+    p.add_argument("--rounds", type=int, default=3)
+    p.add_argument("--raft", action="store_true", help="Raft, TLS and a relay")
+    return p
+
+
+def drive(p: argparse.ArgumentParser, scenario: Callable[[Bench, argparse.Namespace], Awaitable[None]]) -> None:
+    args = p.parse_args(namespace=argparse.Namespace(scenario=scenario.__name__, rest=0, load=os.getloadavg()))
+    bench.SCENARIOS[scenario.__name__] = scenario
+    result = asyncio.run(bench.run(args, partial(RaftRig if args.raft else OvnRig, args.scripts)))
+    Path(args.out).write_text(json.dumps(result, indent=1, default=str))
+
+
+def main() -> None:
+    p = parser(__doc__)
+    for name, default in {"pods": 1000, "nodes": 100, "subnets": 10, "services": 100, "policies": 50}.items():
         p.add_argument(f"--{name}", type=int, default=default)
     p.add_argument("--rate", type=int, default=20, help="new Pods a second under churn")
     p.add_argument("--churn", type=int, default=60, help="its seconds")
-    p.add_argument("--raft", action="store_true", help="Raft, TLS and a relay")
-    args = p.parse_args(namespace=argparse.Namespace(scenario="whole", rest=0, load=os.getloadavg()))
-    bench.SCENARIOS["whole"] = whole
-    result = asyncio.run(bench.run(args, partial(RaftRig if args.raft else OvnRig, args.scripts)))
-    Path(args.out).write_text(json.dumps(result, indent=1, default=str))
+    drive(p, whole)
 
 
 if __name__ == "__main__":

@@ -85,6 +85,9 @@ spec:
             - {name: NON_PRIMARY_CNI, value: "true"}
             {{- end }}
             - {name: TUNNEL_TYPE, value: {{ .Values.networking.TUNNEL_TYPE | quote }}}
+            {{- if eq (toString .Values.networking.OVN_MONITOR_ALL) "false" }}
+            - {name: OVN_MONITOR_ALL, value: "false"}
+            {{- end }}
             - {name: OVN_REMOTE_PROBE_INTERVAL, value: {{ .Values.networking.OVN_REMOTE_PROBE_INTERVAL | int64 | quote }}}
             - {name: OVN_REMOTE_OPENFLOW_INTERVAL, value: {{ .Values.networking.OVN_REMOTE_OPENFLOW_INTERVAL | int64 | quote }}}
           # A program, because the old and the new Pod share the node's ports. It blocks until this Pod is ready, so it usually runs once.

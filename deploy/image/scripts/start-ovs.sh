@@ -104,7 +104,7 @@ configure_database() {
     external_ids:system-id="$(cat $C/system-id.conf)" external_ids:hostname="$NODE_NAME" \
     external_ids:ovn-remote="\"$(southbound)\"" external_ids:ovn-encap-type="${TUNNEL_TYPE:-geneve}" external_ids:ovn-encap-ip="\"$ends\"" "${more[@]}" \
     external_ids:ovn-bridge-datapath-type="$DATAPATH_TYPE" external_ids:ovn-remote-probe-interval="${OVN_REMOTE_PROBE_INTERVAL:-10000}" \
-    external_ids:ovn-openflow-probe-interval="${OVN_REMOTE_OPENFLOW_INTERVAL:-180}" external_ids:ovn-monitor-all=true &&
+    external_ids:ovn-openflow-probe-interval="${OVN_REMOTE_OPENFLOW_INTERVAL:-180}" external_ids:ovn-monitor-all="${OVN_MONITOR_ALL:-true}" &&
     vsctl --may-exist add-br br-int -- set Bridge br-int datapath_type="$DATAPATH_TYPE" fail_mode=secure external_ids:vendor=kube-ovn &&
     { [ -z "$TUNNEL_NIC" ] || make_br_phy; }
 }

@@ -37,7 +37,7 @@ def test_a_port_is_announced_when_both_its_claim_and_its_mac_are_known(
     monkeypatch.setattr(announcements, "_MOVE_DELAYS", (0.0,))
     sent: list[bytes] = []
     switch: Any = SimpleNamespace(interfaces={})
-    announcer = announcements._Announcer(switch, PIPELINE, lambda kind, body: sent.append(body))
+    announcer = announcements._Announcer(switch, PIPELINE, lambda kind, body: sent.append(body), lambda: None)
 
     async def report(update: Update) -> None:
         announcer.update(update)
