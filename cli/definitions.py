@@ -15,10 +15,13 @@ from ovnloom.core.kube.kinds import NAMESPACES, NODES, PODS
 from ovnloom.core.kube.pod_config import POD_CONFIGS
 from ovnloom.core.kube.resource import Kind
 from ovnloom.core.plugin_host.plugins import Plugin
+from ovnloom.sdk.bgp import BGP_ROUTES, BGP_SPEAKERS
 
 OF_CORE = frozenset(kind.resource for kind in (PODS, NODES, NAMESPACES))  # the controller may read them in any case
 READ = ("get", "list", "watch")
 NAMESPACE = "{{ .Values.namespace }}"  # of ovnloom, in the chart
+# Only the controller writes these, and programs on the nodes their status.
+INTERNAL = frozenset(kind.resource for kind in (POD_CONFIGS, BGP_ROUTES, BGP_SPEAKERS))
 REVIEWING = ("validate", "admission_warnings", "validate_change", "validate_deletion")  # hooks that the webhook calls
 
 
@@ -61,7 +64,7 @@ def rights(plugin: type[Plugin], granted: Collection[str] = ()) -> list[dict[str
         if kind.crd or kind.resource not in OF_CORE | set(granted):
             further = kind.crd.verbs if kind.crd else ()
             resources.setdefault((kind.group, (*READ, *further), bool(kind.namespace)), []).append(kind.plural)
-        if kind.crd and has_status(kind) and kind != POD_CONFIGS and (hasattr(plugin, "status") or kind.ready_reason):
+        if kind.crd and has_status(kind) and kind.resource not in INTERNAL and (hasattr(plugin, "status") or kind.ready_reason):
             resources.setdefault((kind.group, ("patch",), False), []).append(f"{kind.plural}/status")
     return [
         {"apiGroups": [group], "resources": names, "verbs": [*verbs], **({"in_own_namespace": True} if in_own_namespace else {})}
@@ -83,7 +86,7 @@ def reviewed(plugin: type[Plugin]) -> Iterator[Mapping[str, Any]]:
     if not any(hasattr(plugin, hook) for hook in REVIEWING):
         return
     for kind in defined_by(plugin):
-        if kind == POD_CONFIGS:  # only the controller writes them, and agents their status
+        if kind.resource in INTERNAL:
             continue
         operations = ["CREATE", "UPDATE", *(["DELETE"] if hasattr(plugin, "validate_deletion") and has_status(kind) else [])]
         yield {"apiGroups": [kind.group], "apiVersions": [kind.version], "resources": [kind.plural], "operations": operations}

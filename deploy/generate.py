@@ -31,7 +31,7 @@ MANIFESTS = TEMPLATES.parent / "manifests"
 HEADER = "# Written by deploy/generate.py from {source}: change them there.\n"
 ROLES = {"controller": ("system:ovn", "ovn"), "agent": ("system:kube-ovn-cni", "kube-ovn-cni")}
 """Part of rbac.yaml -> (prefix of the ClusterRole's name, ServiceAccount)."""
-ROLES_WHILE_ENABLED = ("interconnect",)  # off by default. The other plugins' roles have all that packages rely on
+ROLES_WHILE_ENABLED = ("interconnect", "selfservice")  # off by default. The other plugins' roles have all that packages rely on
 PREFIX = "ovn.kubernetes.io/"  # of our annotations
 # NETWORK.NAMESPACE.ovn.kubernetes.io/…, and without ovn if another CNI plugin makes the interface
 OF_FURTHER_NETWORKS = "key.matches('^([^./]+[.]){2}(ovn[.]([^./]+[.])?kubernetes[.]io/|kubernetes[.]io/(ip_|mac_|logical_switch))')"

@@ -146,6 +146,7 @@ MODULES = {
     "Deployments that a plugin makes: `ovnloom.sdk.workloads`": "workloads",
     "Rules that compete: `ovnloom.sdk.rules`": "rules",
     "The static routes of a Vpc: `ovnloom.sdk.routes`": "routes",
+    "Addresses that BGP announces, and routes that Vpcs learn: `ovnloom.sdk.bgp`": "bgp",
     "Replies that go back the way the request came: `ovnloom.sdk.replies`": "replies",
     "Inner addresses when a translation goes: `ovnloom.sdk.translated`": "translated",
     "The ranges of ClusterIPs: `ovnloom.sdk.service_ranges`": "service_ranges",

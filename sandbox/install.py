@@ -14,7 +14,7 @@ from ovnloom.sandbox import product
 from ovnloom.sandbox.cluster import in_lan, kubectl, kubectl_argv, kubernetes_environment
 from ovnloom.sandbox.command import CommandFailed, run
 from ovnloom.sandbox.paths import CHECKOUT, HERE, key_of_files
-from ovnloom.sandbox.plan import OUTSIDE, Plan, bracketed, host_slowness, number_of
+from ovnloom.sandbox.plan import OUTSIDE, ROUTER, Plan, bracketed, host_slowness, number_of
 from ovnloom.sandbox.progress import Board
 
 CHART = CHECKOUT / "deploy" / "chart"
@@ -80,6 +80,7 @@ def bed_values(plan: Plan, template: Path = VALUES) -> str:
     """`sandbox/values.yaml` for this cluster. One of machines alone gets the chart's defaults."""
     section = "dual_stack" if plan.dual else plan.options.stack
     facts = {"stack": section, "pods": plan.pods, "services": plan.services, "dns": plan.dns, "outside": plan.address(OUTSIDE)}
+    facts |= {"router": plan.address(ROUTER)}
     facts |= {"datapath": "system" if plan.machines else "netdev", "neighbor": plan.first("neighborAddress", "neighborIpv6Address")}
     values = Template(template.read_text() if plan.containers else DEFAULTS).substitute(facts)
     if plan.options.beside:  # the nodes of both beds have the same names
@@ -92,13 +93,21 @@ def bed_values(plan: Plan, template: Path = VALUES) -> str:
 def helm(plan: Plan, *values: Path, chart: Path = CHART) -> None:
     """Installs the chart with the cluster's values, and *values* over them. Raises ``CommandFailed`` with Helm's words.
 
-    The chart of an earlier release does not get the plugins that it lacks.
+    The chart of an earlier release does not get the plugins and settings that it lacks.
     """
     own = plan.folder / "values.yaml"
-    newer = {file.name for file in CHART.glob("manifests/*")} - {file.name for file in chart.glob("manifests/*")} if chart.is_dir() else ()
-    own.write_text("".join(line for line in bed_values(plan).splitlines(True) if f"{line.strip().removeprefix('- ')}.yaml" not in newer))
+    unknown = _unknown_to(chart) if chart.is_dir() and chart != CHART else set()
+    lines = bed_values(plan).splitlines(keepends=True)
+    own.write_text("".join(line for line in lines if line.strip().removeprefix("- ").partition(":")[0] not in unknown))
     files = [f"--values={file}" for file in (own, *values)]
     patiently(lambda: run_helm(plan, "upgrade", "--install", RELEASE, str(chart), UNCHECKED, "--force-conflicts", *files))
+
+
+def _unknown_to(chart: Path) -> set[str]:
+    plugins = {file.stem for file in CHART.glob("manifests/*")} - {file.stem for file in chart.glob("manifests/*")}
+    speaker = chart / "manifests/speaker.yaml"
+    can_learn = speaker.exists() and "learnRoutes" in speaker.read_text()
+    return plugins if can_learn else {*plugins, "learnRoutes"}
 
 
 def run_helm(plan: Plan, *arguments: str) -> str:

@@ -63,7 +63,7 @@ def folders(*names: str) -> tuple[str, ...]:
 CONTAINERS, MIXED, MACHINES = Options(), Options(nodes=1, machines=1), Options(nodes=0, machines=2)
 PATHS = folders("e2e/paths")
 TRIPLES = ("triples-0", "triples-1", "triples-2", "triples-3")  # each has about as many Pods as the pairs
-ALERTS, WIRE, OUTAGES = (files("e2e", name) for name in ("alerts", "on_the_wire", "outages"))
+ALERTS, WIRE, OUTAGES, MANY_VPCS = (files("e2e", name) for name in ("alerts", "on_the_wire", "outages", "many_vpcs"))
 FROM_RELEASE, CILIUM = files("upgrade", "from_release"), files("addons", "cilium")
 UPLINKS = files("kernel", "uplinks", "uplink_services")
 OVN_UPGRADE = files("kernel", "another_ovn")
@@ -96,10 +96,11 @@ PARTS = (
         variables=DEFAULT_TESTS,
         builds={"OVNLOOM_CONTAINERD": "2"},
     ),
-    Part("cluster", folders("e2e"), without=(*PATHS, *ALERTS, *WIRE, *OUTAGES), how="cluster phases", cluster=CONTAINERS),
+    Part("cluster", folders("e2e"), without=(*PATHS, *ALERTS, *WIRE, *OUTAGES, *MANY_VPCS), how="cluster phases", cluster=CONTAINERS),
     *split(Part("pairs", PATHS, cluster=CONTAINERS), **{name: name for name in TRIPLES}),
     Part("alerts", ALERTS, cluster=CONTAINERS),
     Part("gateways", (*WIRE, *OUTAGES), cluster=CONTAINERS),
+    Part("many-vpcs", MANY_VPCS, cluster=CONTAINERS),
     Part("soak", files("soak", "second_day"), cluster=CONTAINERS),
     Part("specs", how="specs", cluster=CONTAINERS, choice=specs.THE_REST),
     Part("specs-serial", how="specs", cluster=CONTAINERS, choice=specs.SERIAL),

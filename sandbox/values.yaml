@@ -19,13 +19,14 @@ config:
     - node
     - service
     - acl: {dnsServers: ["$dns"]}  # the nodes name no server
-    - speaker:  # runs on nodes with the label ovn.kubernetes.io/bgp=true; a router may come to the host `out`
+    - speaker:  # runs on nodes with the label ovn.kubernetes.io/bgp=true; BGP may run on the hosts `out` and `router`
         clusterAs: 65000
         neighborAs: 65001
-        $neighbor: ["$outside"]
+        $neighbor: ["$outside", "$router"]
         extendedNexthop: true
         announceClusterIp: true
         gracefulRestart: true
+        learnRoutes: [0.0.0.0/0, "::/0"]
     - monitor
     - pinger: {interval: 15, externalAddress: ["$outside"], externalDns: [kube-dns.kube-system.svc.cluster.local]}
     - qos
@@ -41,5 +42,6 @@ config:
     - vpcdns
     - natgateway
     - egressgateway
+    - selfservice
     - flows
     - page

@@ -16,6 +16,7 @@ from ovnloom.core.kube.names import localnet_port
 from ovnloom.core.kube.resource import Fields, Kind
 from ovnloom.core.ovn.keys import RowKey, Value
 from ovnloom.core.reading.view import View
+from ovnloom.sdk.bgp import learned_routes
 from ovnloom.sdk.internal.ovn.reserved import reserve_priority
 
 __all__ = [
@@ -73,9 +74,12 @@ ROUTED_VPCS: Kind[RoutedVpc] = Kind("kubeovn.io", "v1", "vpcs", "Vpc", RoutedVpc
 
 
 def static_routes(vpc: str, view: View) -> list[StaticRoute]:
-    """The static routes of the Vpc *vpc*; none if it does not exist."""
+    """The static routes of the Vpc *vpc*, and those that it has learned by BGP; none if it does not exist."""
     routed = view.get(ROUTED_VPCS, vpc)
-    return routed.spec.static_routes if routed else []
+    if routed is None:
+        return []
+    learned = (StaticRoute(cidr=str(block), next_hop_ip=str(next_hop)) for block, next_hop in learned_routes(routed, view))
+    return [*routed.spec.static_routes, *learned]
 
 
 def wanted_external_subnets(vpc: Any, cluster: ClusterConfig) -> list[str]:

@@ -16,7 +16,7 @@ from ovnloom.cli.trace.conntrack import Connections, Flow, State, Zone
 from ovnloom.cli.trace.host import NIC
 from ovnloom.cli.trace.kernel import Kernel
 from ovnloom.cli.trace.network import Port, Socket, Switch
-from ovnloom.cli.trace.question import Question, Resolver
+from ovnloom.cli.trace.question import Announced, Question, Resolver
 from ovnloom.cli.trace.walk import TTL, Packet, PacketPath, Verdict, follow
 from ovnloom.core.base.errors import Invalid
 from ovnloom.core.base.net import Address
@@ -339,6 +339,8 @@ class _Traveller:
             self._arrive(HOST, flow, self._from_host)
         elif (wire := self._resolver.way_in(dst)) and not (link and link.wire is wire):
             self._enter(wire, flow)
+        elif announced := self._resolver.announced(dst):
+            self._by_bgp(announced, flow)
         elif self._is_reply and dst in self._ways_back:
             self._ways_back.pop(dst)(flow)
         elif self._is_reply:
@@ -347,6 +349,16 @@ class _Traveller:
             self._to_gateway(hop, flow)
         else:
             self._to_nobody_known(flow)
+
+    def _by_bgp(self, announced: Announced, flow: Flow) -> None:
+        route, block, next_hop, wire = announced
+        self._assume("the physical routers accept what the speakers announce")
+        message = f"BGP routes {block} via {next_hop}, the router of Vpc {route.spec.vpc} (BgpRoute {route.metadata.name})"
+        if self._course.legs:
+            self._tell(message)
+        elif not self._is_reply:
+            self._journey.notes.append(message)
+        self._into_ovn(wire, flow, gateway=next_hop)
 
     def _to_gateway(self, hop: Hop, flow: Flow) -> None:
         """A pod answers for the destination in the physical network, or routes to it."""

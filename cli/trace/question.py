@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, replace
 from functools import cached_property
+from typing import NamedTuple
 
 from ovnloom.cli.trace.conntrack import Flow
 from ovnloom.cli.trace.ends import AddressEnd, End, NodeEnd, PodEnd, ServiceEnd, TraceRequest
@@ -13,12 +14,13 @@ from ovnloom.cli.trace.nodes import Nodes
 from ovnloom.cli.trace.walk import SOURCE_PORT, Packet, Placement, follow, framed
 from ovnloom.core.base import net
 from ovnloom.core.base.errors import Invalid
-from ovnloom.core.base.net import Address
+from ovnloom.core.base.net import Address, Network
 from ovnloom.core.config import Config
 from ovnloom.core.desired.hop import Hop
 from ovnloom.core.kube.attachments import FIRST_INTERFACE, interfaces_of
 from ovnloom.core.kube.cache import Cache
 from ovnloom.core.kube.kinds import NODES, PODS, SUBNETS, Node, Pod, Subnet
+from ovnloom.core.kube.merged_kinds import as_struct
 from ovnloom.core.kube.names import (
     CHASSIS,
     CIDR,
@@ -34,6 +36,7 @@ from ovnloom.core.kube.names import (
 )
 from ovnloom.core.kube.resource import Key, Object
 from ovnloom.core.reading.view import View
+from ovnloom.sdk.bgp import BGP_ROUTES, BgpRoute, is_routed_pool
 from ovnloom.sdk.names import DEFAULT_GATEWAY, DEFAULT_ROUTE
 from ovnloom.sdk.service_ranges import service_ranges
 
@@ -62,6 +65,15 @@ class Question:
     source: Endpoint
     target: Endpoint
     flow: Flow
+
+
+class Announced(NamedTuple):
+    """The *route* to *block*, whose *next_hop* is behind the localnet port *wire*."""
+
+    route: BgpRoute
+    block: Network
+    next_hop: Address
+    wire: Port
 
 
 class Resolver:
@@ -165,13 +177,25 @@ class Resolver:
         switches = (switch for subnet, switch in self._vlans if not subnet.routed_by_vpc and self.is_in(switch, address))
         return next((switch.wire for switch in switches if address in switch.holders or self.network.answering(switch, address)), None)
 
+    def announced(self, address: Address) -> Announced | None:
+        """The route to *address* that the speakers give the physical network."""
+        routes = self._caches.get(BGP_ROUTES.resource)
+        for route in (as_struct(one, BgpRoute) for one in routes.all()) if routes else ():
+            switch = self.network.switches.get(route.spec.subnet)
+            for block, next_hop in route.routes.items():
+                if switch and switch.wire and block.contains(address):
+                    return Announced(route, block, next_hop, switch.wire)
+        return None
+
     def routed_vlan(self, host: Address) -> Port | None:
         """The localnet port of the VLAN that *host* is on, if a router of OVN is the gateway there."""
         return next((switch.wire for subnet, switch in self._vlans if subnet.routed_by_vpc and self.is_in(switch, host)), None)
 
     def lessee(self, address: Address) -> Key | None:
-        """The object that has *address* of a VLAN."""
-        names = (switch.name for _, switch in self._vlans if self.is_in(switch, address))
+        """The object that has *address* of a VLAN, or of a routed pool."""
+        names = [switch.name for _, switch in self._vlans if self.is_in(switch, address)]
+        pools = (subnet for subnet in self._caches[SUBNETS.resource].all() if isinstance(subnet, Subnet) and is_routed_pool(subnet))
+        names += [pool.metadata.name for pool in pools if any(block.contains(address) for block in pool.applied_blocks)]
         return next((lease.owner for name in names if self._view and (lease := self._view.holder(name, str(address)))), None)
 
     def is_inner(self, address: Address) -> bool:

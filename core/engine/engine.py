@@ -28,7 +28,7 @@ from ovnloom.core.kube.kinds import NAMESPACES
 from ovnloom.core.kube.resource import Key, Kind, Object
 from ovnloom.core.ovn.committer import UnitResult
 from ovnloom.core.ovn.keys import DiffTarget, RowKey
-from ovnloom.core.reading.readers import FOREIGN, OBSERVED, ROW_UUID, changed_reads
+from ovnloom.core.reading.readers import FOREIGN, OBSERVED, READY_CONDITION, ROW_UUID, changed_reads
 
 if TYPE_CHECKING:
     from ovnloom.core.ipam.allocator import Ipam
@@ -181,6 +181,10 @@ class Engine:
         for diff_targets in batch.diff_targets.values():
             self.marks.rows_may_have_come_or_gone(diff_targets)
         return self.publisher.take_writes(), failures
+
+    def status_written(self, key: Key) -> None:
+        """The cache has the status that was written for *key*."""
+        self.marks.mark_statuses((READY_CONDITION, *key))
 
     def statuses(self, timestamp: str, now: float = 0.0) -> tuple[list[Write], list[Failure]]:
         """Status that differs from what the API server holds, and what failed. *timestamp* as in RFC 3339, *now* as of ``step``."""

@@ -69,6 +69,14 @@ def was_good(obj: Object) -> bool:
     return any(condition.get("type") == "Ready" and condition.get("reason") != IN_PART for condition in conditions)
 
 
+def current_ready(obj: Object) -> tuple[bool, str] | None:
+    """Returns the state and the message of its condition ``Ready``, unless that is missing or about an earlier generation."""
+    for one in msgspec.json.decode(status_json(obj) or b"{}").get("conditions") or ():
+        if one.get("type") == "Ready" and one.get("observedGeneration", 0) >= obj.metadata.generation:
+            return one.get("status") == "True", one.get("message", "")
+    return None
+
+
 def unready(wanted: dict[str, Any], reason: str, message: str) -> None:
     """Makes *wanted* say that the object is not ready. What is applied in part goes on saying so."""
     if wanted.get("ready") is True:

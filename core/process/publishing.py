@@ -141,6 +141,8 @@ class Publishing:
         written = await self._writer.patch(kind, write.key, write.body, subresource="status", uid=write.uid)
         if written.ok:
             self._refusals.pop((write.key, True), None)
+            self.engine.status_written(write.key)
+            self.wake_for_statuses()
         elif written.status in (WriteStatus.RETRY, WriteStatus.REFUSED):
             log.warning("write.failed", object=str(write.key), verb=write.verb, status=written.status.value, reason=written.reason)
         if written.status is WriteStatus.CONFLICT:

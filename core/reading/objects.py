@@ -6,8 +6,9 @@ from collections.abc import Iterable, Iterator, Mapping
 from typing import TYPE_CHECKING, TypeVar
 
 from ovnloom.core.base.renamed import older_name, parameters_also_named
-from ovnloom.core.kube import names
+from ovnloom.core.kube import names, status
 from ovnloom.core.kube.resource import Kind, Object
+from ovnloom.core.reading.readers import READY_CONDITION
 
 if TYPE_CHECKING:
     from ovnloom.core.kube.cache import Cache
@@ -84,6 +85,14 @@ class ObjectReads:
         """Whether there is any object of *kind*. The hook is called again when the first one comes and when the last one goes."""
         self.reads["exists", kind.resource] = None
         return len(self._cache(kind)) > 0
+
+    def ready_condition(self, kind: Kind[T], name: str, namespace: str = "") -> tuple[bool, str] | None:
+        """Returns whether the condition ``Ready`` of another object is true, and its message; ``None`` until that is about its present
+        ``spec``. Only for ``status``, which is called again when the controller has written the other status. Since API 1.5.
+        """
+        self.reads[READY_CONDITION, kind.resource, namespace, name] = None
+        obj = self.get(kind, name, namespace)
+        return status.current_ready(obj) if obj else None
 
     def knows_all(self, kind: Kind[T]) -> bool:
         """Whether the cluster has *kind*, and all its objects are known. One that is ``optional`` may be missing."""

@@ -16,9 +16,11 @@ T = TypeVar("T", bound=Object)
 # an address, which ``leases`` a pod has, whether addresses of a Subnet or pool are ``in use``, which ``addresses`` a Subnet gives, whether
 # it has more that are ``free``, the ``numbers`` of a named port, whose a port ``group`` is, which ``parts`` it has, whether there are
 # ``overlapping vpcs``, whether that of a Subnet is an ``overlapping vpc``, which ``entries`` others give a map column of a row,
-# which ``rows`` an object has, whether a row is ``lacking``, its ``uuid``, its ``observed`` columns, and the ``foreign`` rows of a table.
+# which ``rows`` an object has, whether a row is ``lacking``, its ``uuid``, its ``observed`` columns, the ``foreign`` rows of a table,
+# and the condition ``ready`` of an object.
 ReadKey: TypeAlias = tuple[str, ...]
 ROWS, LACKING, ROW_UUID, OBSERVED, FOREIGN = "rows", "lacking", "uuid", "observed", "foreign"
+READY_CONDITION = "ready"
 
 
 class _SameReads:

@@ -17,6 +17,7 @@ from ovnloom.sdk import (
     NotYet,
     Subnet,
     View,
+    bgp,
     net,
     readable,
     shown,
@@ -130,13 +131,16 @@ def _usable_subnet(name: str, field: str, service: Service, view: View, cluster:
     if subnet is None:
         raise Invalid(NotYet(f"{field}: there is no Subnet {shown(name)}; create it, or name {EXTERNAL_SUBNET_HINT}"))
     spec = subnet.spec
-    if not in_ovn(spec.provider):
+    if bgp.is_routed_pool(subnet):
+        if view.applied_subnet(name) and (reason := bgp.why_pool_is_unusable(subnet, view)):
+            raise Invalid(NotYet(f"{field}: {reason}"))
+    elif not in_ovn(spec.provider):
         raise Invalid(
             f"{field}: Subnet {name} is for interfaces of another CNI plugin, such as macvlan (spec.provider: {spec.provider}), and OVN is "
             "not in that network; create a ProviderNetwork and a Vlan for it, recreate the Subnet with spec.vlan and without "
             f"spec.provider, then name it in the annotation {EXTERNAL_SUBNET}"
         )
-    if subnet.routed_by_vpc:
+    elif subnet.routed_by_vpc:
         raise Invalid(f"{field}: Subnet {name} is internal to Vpc {spec.vpc or cluster.router}; name {EXTERNAL_SUBNET_HINT}")
     if refusal := tenants.why_not_use(name, service.metadata.namespace, view, cluster):
         raise Invalid(NotYet(f"{field}: Subnet {name} {refusal}"), reason=tenants.NOT_ALLOWED)

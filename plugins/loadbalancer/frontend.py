@@ -6,7 +6,7 @@ from collections.abc import Iterable, Mapping
 from typing import NamedTuple
 
 from ovnloom.plugins.loadbalancer.model import SERVICES, Service
-from ovnloom.sdk import IPS, AddressLease, Invalid, RowKey, Subnet, View, net, older_first
+from ovnloom.sdk import IPS, AddressLease, Invalid, RowKey, Subnet, View, bgp, net, older_first
 from ovnloom.sdk.forwarded import Forwarded
 from ovnloom.sdk.names import LOGICAL_ROUTER
 
@@ -24,7 +24,7 @@ class Backend(NamedTuple):
 
 
 class Frontend(NamedTuple):
-    """The router of *vpc* answers for the addresses of *lease* in *subnet*, on its port *router_port*.
+    """The router of *vpc* answers for the addresses of *lease* in the external *subnet*, on its port *router_port*.
 
     *balancers* maps each ``Load_Balancer`` to its ``vips`` column.
     """
@@ -39,8 +39,13 @@ class Frontend(NamedTuple):
     def backends(self) -> set[Backend]:
         return _backends(self.balancers)
 
+    @property
+    def is_routed(self) -> bool:
+        """Whether its addresses are from a routed pool."""
+        return self.lease.subnet != self.subnet.metadata.name
+
     def forwarded(self, service: Service) -> Forwarded:
-        return Forwarded(f"Service {service.namespaced_name}", self.vpc, self.lease.subnet, self.backends)
+        return Forwarded(f"Service {service.namespaced_name}", self.vpc, self.subnet.metadata.name, self.backends)
 
     def backend_subnets(self, view: View) -> Iterable[Subnet]:
         addresses = sorted({backend.address for backend in self.backends})
@@ -54,22 +59,23 @@ def lease_of(service: Service, view: View) -> AddressLease | None:
 
 def frontend_of(service: Service, lease: AddressLease, view: View) -> Frontend:
     """Raises ``Invalid`` if no router can answer."""
-    balancers, subnet = _balancers(service, view), view.applied_subnet(lease.subnet)
+    external = bgp.external_subnet_of(lease.subnet, view)
+    balancers, subnet = _balancers(service, view), view.applied_subnet(external)
     vpc = next((name for key in balancers if (name := view.map_entries(key, "external_ids").get("vpc"))), "")
     if not vpc:
         raise Invalid("metadata.labels: mark the Service as headless or for another proxy, so OVN does not balance it; remove that label")
-    port = _router_port(vpc, lease.subnet, view)
+    port = _router_port(vpc, external, view)
     if subnet is None or not port:
-        fix = f"set spec.enableExternal: true in the Vpc, and list {lease.subnet} in spec.extraExternalSubnets unless it is the default"
-        cause = f"Vpc {vpc} has no port in Subnet {lease.subnet}; {fix}"
+        fix = f"set spec.enableExternal: true in the Vpc, and list {external} in spec.extraExternalSubnets unless it is the default"
+        cause = f"Vpc {vpc} has no port in Subnet {external}; {fix}"
         if not _backends(balancers) and not service.metadata.annotations.get(LOGICAL_ROUTER):
             cause = (
-                f"the Service has no Pods yet, so Vpc {vpc} is assumed, which has no port in Subnet {lease.subnet}. "
+                f"the Service has no Pods yet, so Vpc {vpc} is assumed, which has no port in Subnet {external}. "
                 f"If its Pods will be in another Vpc, wait for them; otherwise {fix}"
             )
         raise Invalid(f"no router serves {lease.text}: {cause}", reason=NOT_CONNECTED)
     if (ip := view.get(IPS, port)) and not ip.spec.node_name:
-        cause = f"no node is the gateway of Vpc {vpc} in Subnet {lease.subnet}; check the conditions of the Vpc"
+        cause = f"no node is the gateway of Vpc {vpc} in Subnet {external}; check the conditions of the Vpc"
         raise Invalid(f"no router serves {lease.text}: {cause}", reason=NOT_CONNECTED)
     frontend = Frontend(lease, subnet, vpc, port, balancers)
     _require_one_reply_path(service, frontend, view)
@@ -87,10 +93,11 @@ def _require_one_reply_path(service: Service, frontend: Frontend, view: View) ->
     """The router recognizes a reply only by its source, so all replies from one port of a Pod leave through the same Subnet."""
     for other in view.select(SERVICES, "load balancer for", service.selector_key) if service.selector_key else ():
         lease = lease_of(other, view) if older_first(other) < older_first(service) else None
-        if lease and lease.subnet != frontend.lease.subnet and not frontend.backends.isdisjoint(_backends(_balancers(other, view))):
+        external = bgp.external_subnet_of(lease.subnet, view) if lease else frontend.subnet.metadata.name
+        if external != frontend.subnet.metadata.name and not frontend.backends.isdisjoint(_backends(_balancers(other, view))):
             raise Invalid(
                 f"no router serves {frontend.lease.text}: Service {other.metadata.name} leads to the same ports of the same Pods from "
-                f"Subnet {lease.subnet}, and their replies can leave through only one Subnet; use that Subnet, or another targetPort",
+                f"Subnet {external}, and their replies can leave through only one Subnet; use that Subnet, or another targetPort",
                 reason="Conflict",
             )
 

@@ -27,6 +27,7 @@ from ovnloom.sdk import (
     Plugin,
     View,
     address_record,
+    bgp,
     hookimpl,
     ip_object,
     key_of,
@@ -148,6 +149,8 @@ class LoadBalancerPlugin(Plugin):
         yield from rows.attach_balancers(frontend)
         yield from rows.reply_policies(service, frontend, view, self.cluster)
         yield from rows.against_leaks(frontend, view, self.cluster)
+        if frontend.is_routed and frontend.backends:
+            yield from bgp.announce(key_of(SERVICES, service), lease.addresses, frontend.vpc, frontend.subnet.metadata.name, view)
         yield from return_paths(frontend.backend_subnets(view), view, self.cluster)
         for message in self._limitations(service, frontend, view):
             view.warn(message, "ServedInPart")
@@ -195,6 +198,8 @@ class LoadBalancerPlugin(Plugin):
         ip = view.get(IPS, frontend.router_port)
         router = f"the router of Vpc {frontend.vpc}" + (f" on node {ip.spec.node_name}" if ip else "")
         yield f"external hosts reach it at {frontend.lease.text} in Subnet {frontend.lease.subnet}, through {router}"
+        if frontend.is_routed:
+            yield bgp.describe_route(key_of(SERVICES, service), view) or "BGP announces it once it has endpoints and its Vpc a gateway node"
         for key, vips in frontend.balancers.items():
             _, role, protocol = key.key.split(":")
             for vip, backend_list in sorted(vips.items()):

@@ -10,6 +10,7 @@ from hashlib import sha256
 from ovnloom.plugins.loadbalancer.frontend import EXTERNAL_ROLE, PROTOCOLS, Backend, Frontend
 from ovnloom.plugins.loadbalancer.model import MAX_RANGES, Service
 from ovnloom.sdk import AddressLease, ClusterConfig, Contribution, Row, RowKey, SetElement, Value, View, net, reserve_priority, shown
+from ovnloom.sdk.bgp import external_subnet_of
 from ovnloom.sdk.routes import static_routes
 from ovnloom.sdk.translated import Guard, external_ports
 
@@ -29,7 +30,7 @@ def attach_balancers(frontend: Frontend) -> Iterator[Contribution]:
         _, role, protocol = key.key.split(":")
         for address, _, port in (vip.rpartition(":") for vip in vips if role != EXTERNAL_ROLE):
             match = f"ip{6 if ':' in address else 4}.dst == {address.strip('[]')} && {protocol}.dst == {port}"
-            yield _acl(frontend.lease, DRAINING, match, "drop")
+            yield _acl(frontend.subnet.metadata.name, DRAINING, match, "drop")
 
 
 def reply_policies(service: Service, frontend: Frontend, view: View, cluster: ClusterConfig) -> Iterator[Contribution]:
@@ -79,7 +80,7 @@ def _behind_pods(frontend: Frontend, family: int, view: View) -> Iterator[str]:
 
 def against_leaks(frontend: Frontend, view: View, cluster: ClusterConfig) -> Iterator[Contribution]:
     """For backends that go. One that is unready or has left keeps its TCP connections, so it does not count which balancer has it."""
-    guard = Guard("loadbalancer", frontend.lease.subnet, external_ports(frontend.vpc, view, cluster))
+    guard = Guard("loadbalancer", frontend.subnet.metadata.name, external_ports(frontend.vpc, view, cluster))
     targets = defaultdict[tuple[str, int], list[str]](list)
     for backend in sorted(frontend.backends):
         targets[backend.protocol, backend.port].append(backend.address)
@@ -101,19 +102,20 @@ def source_range_acls(service: Service, lease: AddressLease, view: View) -> Iter
             blocks.add(net.sloppy_network(text))
             continue
         view.warn(f"spec.loadBalancerSourceRanges: {shown(text)} is not a CIDR block and admits no client; write it like 192.0.2.0/24")
-    for address in map(net.address, lease.addresses if ranges else ()):
+    switch = external_subnet_of(lease.subnet, view)
+    for address in map(net.address, lease.addresses if ranges and switch else ()):
         family = f"ip{address.version}"
         to_vip = f"{family}.dst == {address}"
         if allowed := ", ".join(str(block) for block in sorted(blocks) if block.version == address.version):
-            yield _acl(lease, ALLOWED_CLIENTS, f"{to_vip} && {family}.src == {{{allowed}}}", "pass")
+            yield _acl(switch, ALLOWED_CLIENTS, f"{to_vip} && {family}.src == {{{allowed}}}", "pass")
             # OVN tracks what passes only if a later tier exists. Otherwise it would drop the replies as invalid.
-            yield _acl(lease, ALLOWED_CLIENTS, f"{to_vip} && {NEVER_MATCHES}", "drop", FIRST_TIER + 1)
-        yield _acl(lease, OTHER_CLIENTS, to_vip, "drop")
+            yield _acl(switch, ALLOWED_CLIENTS, f"{to_vip} && {NEVER_MATCHES}", "drop", FIRST_TIER + 1)
+        yield _acl(switch, OTHER_CLIENTS, to_vip, "drop")
 
 
-def _acl(lease: AddressLease, priority: int, match: str, action: str, tier: int = FIRST_TIER) -> Row:
+def _acl(switch: str, priority: int, match: str, action: str, tier: int = FIRST_TIER) -> Row:
     columns: dict[str, Value] = {"direction": "from-lport", "tier": tier, "priority": priority, "match": match, "action": action}
-    return Row("ACL", columns, lease.switch.column("acls"))
+    return Row("ACL", columns, RowKey("Logical_Switch", switch).column("acls"))
 
 
 def _source_port_match(backends: Collection[Backend]) -> str:

@@ -145,9 +145,9 @@ def _conflicts_with(translation: Translation, other: Rule, view: View, cluster: 
             other_translation = _translate(version, view, cluster) if version else None
         except Invalid:
             continue
-        if other_translation and (other_translation.vpc, other_translation.external.lease.subnet) == (
+        if other_translation and (other_translation.vpc, other_translation.external.subnet_name) == (
             translation.vpc,
-            translation.external.lease.subnet,
+            translation.external.subnet_name,
         ):
             external_ip_of = {internal_ip: external_ip for external_ip, internal_ip in translation.pairs}
             return any(external_ip_of.get(internal_ip, external_ip) != external_ip for external_ip, internal_ip in other_translation.pairs)

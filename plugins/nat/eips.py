@@ -21,6 +21,7 @@ from ovnloom.sdk import (
     Value,
     View,
     Vpc,
+    bgp,
     field_errors,
     key_of,
     net,
@@ -44,10 +45,12 @@ def _subnet_errors(eip: OvnEip, name: str, subnet: Subnet | None) -> Iterator[st
     if subnet is None:
         yield NotYet(f"spec.externalSubnet: there is no Subnet {shown(name)}; create it, or name an existing external Subnet")
         return
-    if subnet.routed_by_vpc:
+    if subnet.routed_by_vpc and not bgp.is_routed_pool(subnet):
         vpc = subnet.spec.vpc or "the default one"
         yield f"spec.externalSubnet: Subnet {name} is internal to Vpc {vpc}; name one with a Vlan and an external gateway"
         return
+    if bgp.is_routed_pool(subnet) and eip.type in (ROUTER_PORT, SWITCH_PORT):
+        yield f"spec.type: Subnet {name} is a routed pool, which has no ports; write nat, or name a Subnet with a Vlan"
     if eip.spec.mac_address and not net.mac(eip.spec.mac_address):
         yield f"spec.macAddress: {shown(eip.spec.mac_address)} is not a MAC address; write it like 0a:00:00:00:00:01"
     for field, text in (("v4Ip", eip.spec.v4_ip), ("v6Ip", eip.spec.v6_ip)):

@@ -5,10 +5,11 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from ovnloom.plugins.nat.decision import Translation, decide, rules_of
+from ovnloom.plugins.nat.eips import subnet_of
 from ovnloom.plugins.nat.limits import limits_of
-from ovnloom.plugins.nat.model import OvnEip
+from ovnloom.plugins.nat.model import OVN_EIPS, OvnEip
 from ovnloom.plugins.nat.rules import RULES, OvnDnatRule, OvnSnatRule, RouterLBRule, kind_and_name
-from ovnloom.sdk import AddressLease, ClusterConfig, Pod, View, net
+from ovnloom.sdk import AddressLease, ClusterConfig, Pod, View, bgp, key_of, net
 
 
 def of_pod(pod: Pod, view: View, cluster: ClusterConfig) -> Iterator[str]:
@@ -29,7 +30,10 @@ def of_pod(pod: Pod, view: View, cluster: ClusterConfig) -> Iterator[str]:
 
 
 def of_eip(eip: OvnEip, view: View, cluster: ClusterConfig) -> Iterator[str]:
-    """A message for each rule that names *eip*."""
+    """A message for each rule that names *eip*, and one for its route if it is from a routed pool."""
+    subnet = view.applied_subnet(subnet_of(eip, cluster))
+    if subnet and bgp.is_routed_pool(subnet):
+        yield bgp.describe_route(key_of(OVN_EIPS, eip), view) or "BGP announces it once a rule is in effect, and its Vpc has a gateway node"
     for rule in rules_of(eip.metadata.name, view):
         translation, error = decide(rule, view, cluster)
         yield (

@@ -31,7 +31,7 @@ def of_vpc(vpc: str, view: View, cluster: ClusterConfig) -> Iterator[Contributio
 
 
 def of_rule(translation: Translation, view: View, cluster: ClusterConfig) -> Iterator[Contribution]:
-    rule, subnet = translation.rule, translation.external.lease.subnet
+    rule, subnet = translation.rule, translation.external.subnet_name
     guard = Guard("nat", subnet, external_ports(translation.vpc, view, cluster))
     if load_balancer.balancers_of(translation):
         targets = defaultdict[tuple[str, str, int], list[str]](list)

@@ -51,7 +51,7 @@ def forwarded_ports(translation: Translation, view: View) -> Forwarded:
     sockets = [(protocol, address, port) for _, protocol, address, port in load_balancer.current_sockets(translation, view)]
     if isinstance(rule, OvnDnatRule) and not translation.target.switch_rules:
         sockets = [(rule.protocol, internal_ip, int(rule.spec.internal_port)) for _, internal_ip in translation.pairs]
-    return Forwarded(kind_and_name(rule), translation.vpc, translation.external.lease.subnet, sockets)
+    return Forwarded(kind_and_name(rule), translation.vpc, translation.external.subnet_name, sockets)
 
 
 def overriding_fips(translation: Translation, view: View, cluster: ClusterConfig) -> dict[str, Translation]:
@@ -61,7 +61,7 @@ def overriding_fips(translation: Translation, view: View, cluster: ClusterConfig
         internal_ip: fip
         for fip in with_same_target(translation, OVN_FIPS, view, cluster)
         for _, internal_ip in fip.pairs
-        if internal_ip in sources and fip.external.lease.subnet == translation.external.lease.subnet
+        if internal_ip in sources and fip.external.subnet_name == translation.external.subnet_name
     }
 
 
@@ -113,7 +113,7 @@ def _clients_without_snat(fip: Translation, view: View, cluster: ClusterConfig) 
     """In a custom Vpc the target would answer such a Pod directly, from another address than was asked."""
     if fip.vpc == cluster.router:
         return
-    external = fip.external.lease.subnet
+    external = fip.external.subnet_name
     for subnet in view.scan(SUBNETS, "vpc", fip.vpc):
         if subnet.routed_by_vpc and not _has_snat(subnet, external, view, cluster):
             yield (
@@ -128,7 +128,7 @@ def _has_snat(subnet: Subnet, external: str, view: View, cluster: ClusterConfig)
     by_name = view.scan(OVN_SNAT_RULES, "claim", f"subnet {subnet.metadata.name}")
     for rule in chain(by_name, view.scan(OVN_SNAT_RULES, "block in", subnet.spec.vpc)):
         snat = decide(rule, view, cluster).translation
-        if snat is None or snat.external.lease.subnet != external:
+        if snat is None or snat.external.subnet_name != external:
             continue
         for source in map(net.block_of, snat.target.blocks):
             if any(map(source.covers, subnet.blocks)):
@@ -193,7 +193,7 @@ def _untranslated(snat: Translation, view: View, cluster: ClusterConfig) -> Iter
         alike = (
             decide(rule, view, cluster).translation for claim in snat.rule.claims for rule in view.select(OVN_SNAT_RULES, "claim", claim)
         )
-        served = {other.external.lease.subnet for other in alike if other and other.vpc == snat.vpc}
+        served = {other.external.subnet_name for other in alike if other and other.vpc == snat.vpc}
         yield from (untranslated_note(name) for name in others if name not in served)
 
 
@@ -235,7 +235,7 @@ def _shared_ports(translation: Translation, view: View, cluster: ClusterConfig) 
         return
     winners = rivals(forwarded._replace(sockets=[("", internal_ip, 0) for _, internal_ip in translation.pairs]), view, cluster)
     for other in with_same_target(translation, OVN_DNAT_RULES, view, cluster):  # the target may be no Pod
-        if isinstance(other.rule, OvnDnatRule) and (there := other.external.lease.subnet) != forwarded.subnet:
+        if isinstance(other.rule, OvnDnatRule) and (there := other.external.subnet_name) != forwarded.subnet:
             winners.append(Rival(kind_and_name(other.rule), there, f"{int(other.rule.spec.internal_port)}/{other.rule.protocol}"))
     for winner in winners:
         yield f"replies from port {winner.port} leave through Subnet {winner.subnet}, because of {winner.by}; forward to another port there"

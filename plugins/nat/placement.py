@@ -40,6 +40,8 @@ def placement_of(rule: OvnFip, translation: Translation, view: View, cluster: Cl
 
 def _why_centralized(translation: Translation, view: View, cluster: ClusterConfig) -> str:
     eip, lease = translation.external.eip, translation.target.lease
+    if pool := translation.external.pool:
+        return f"the routes to Subnet {pool.metadata.name} lead to the router's port"
     if eip.type == ROUTER_PORT:
         return f"OvnEip {eip.metadata.name} belongs to a router's port"
     if others := [use for use in eip.status.nat.split(",") if use not in ("", "fip")]:

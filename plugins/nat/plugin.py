@@ -43,6 +43,7 @@ from ovnloom.sdk import (
     Vpc,
     Warn,
     address_record,
+    bgp,
     hookimpl,
     ip_object,
     keep_valid_spec,
@@ -170,6 +171,10 @@ class NatPlugin(Plugin):
         yield address_record(lease)
         if port := eips.switch_port(eip, lease):
             yield port
+        external = bgp.external_subnet_of(lease.subnet, view)
+        _, vpc = statuses.usage(eip, view, self.cluster) if external != lease.subnet else ("", "")
+        if vpc:
+            yield from bgp.announce(key_of(OVN_EIPS, eip), lease.addresses, vpc, external, view)
 
     def _rule(self, rule: Rule, view: View) -> Iterator[Contribution]:
         translation, error = decide(rule, view, self.cluster)
@@ -191,10 +196,10 @@ class NatPlugin(Plugin):
         match translation.rule if not balancers else None:
             case OvnFip() as fip:
                 port = fip.spec.ip_name if translation.target.lease else ""
-                yield from rows.fip_rows(translation, port, placement_of(fip, translation, view, self.cluster).mac)
+                yield from rows.fip_rows(translation, port, placement_of(fip, translation, view, self.cluster).mac, view)
                 yield from rows.fip_for_pods(translation, view, self.cluster)
             case OvnSnatRule():
-                yield from rows.snat_rows(translation, overriding_fips(translation, view, self.cluster))
+                yield from rows.snat_rows(translation, overriding_fips(translation, view, self.cluster), view)
             case OvnDnatRule() as dnat:
                 yield from rows.dnat_rows(dnat, translation, view, self.cluster)
 

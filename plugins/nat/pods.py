@@ -82,7 +82,7 @@ def contributions(pod: Pod, view: View, cluster: ClusterConfig) -> Iterator[Mana
 
 def awaits_eip(rule: Rule, view: View, cluster: ClusterConfig) -> bool:
     """Whether *rule* was generated together with an OvnEip that is not there yet, or has no address yet. That is worth no Event."""
-    if not is_generated(rule):
+    if OWNER_UID not in rule.metadata.annotations:
         return False
     eip = view.get(OVN_EIPS, rule.eip)
     return eip is None or (lease_of(eip, view, cluster) is None and not any(view.errors_of(key_of(OVN_EIPS, eip))))
@@ -158,8 +158,9 @@ def _name_for(address: str) -> str:
 
 
 def is_generated(obj: Object) -> bool:
-    """Whether it was created for the annotation of a Pod."""
-    return OWNER_UID in obj.metadata.annotations and ROUTER_OF not in obj.metadata.annotations
+    """Whether it was created for the annotation of a Pod. Other plugins create such objects too, under other names."""
+    annotations = obj.metadata.annotations
+    return obj.metadata.name.startswith(("pod-", "pods-")) and OWNER_UID in annotations and ROUTER_OF not in annotations
 
 
 def _generated_eip(name: str, address: str, subnet: str, namespaces: str, view: View, cluster: ClusterConfig) -> ManagedObject:

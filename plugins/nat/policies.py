@@ -227,7 +227,7 @@ def _preferred_rule(traffic: Traffic, translation: Translation, routing: Routing
     kind = OVN_FIPS if isinstance(translation.rule, OvnSnatRule) else kind_of(translation.rule)
     rivals = [other for other in with_same_target(translation, kind, view, cluster) if traffic in _traffic(other, view, cluster)]
     best = min([translation, *rivals], key=rank)
-    return best if best.external.lease.subnet != translation.external.lease.subnet else None
+    return best if best.external.subnet_name != translation.external.subnet_name else None
 
 
 def _gateway(family: int, translation: Translation, routing: Routing) -> str:

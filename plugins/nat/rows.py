@@ -16,22 +16,22 @@ FLUSH = {"ct_flush": "true"}
 _OPTIONS = {"hairpin_snat_ip": " ".join(HAIRPIN_IPS.values()), **FLUSH}
 
 
-def fip_rows(translation: Translation, port: str, mac: str) -> Iterator[Row]:
+def fip_rows(translation: Translation, port: str, mac: str, view: View) -> Iterator[Row]:
     """With a *mac*, the node of *port* translates and announces the address. Otherwise the gateway node of the Vpc does."""
     for external_ip, internal_ip in translation.pairs:
         columns: dict[str, Value] = {"type": "dnat_and_snat", "external_ip": external_ip, "logical_ip": internal_ip}
         columns |= {"logical_port": port} if port else {}
         columns |= {"external_mac": mac} if mac else {}
-        yield _nat(translation.vpc, {**columns, "options": {"stateless": "true" if mac else "false"}})
+        yield _nat(translation, {**columns, "options": {"stateless": "true" if mac else "false"}}, view)
     if mac:
         yield from untracked_at_localnet(translation.external.subnet, mac)
 
 
-def snat_rows(translation: Translation, with_fip: Container[str]) -> Iterator[Row]:
+def snat_rows(translation: Translation, with_fip: Container[str], view: View) -> Iterator[Row]:
     """*with_fip*: addresses that have an OvnFip in the same external Subnet. OVN would not know which of the two rows to apply."""
     for external_ip, internal_ip in translation.pairs:
         if internal_ip not in with_fip:
-            yield _nat(translation.vpc, {"type": "snat", "external_ip": external_ip, "logical_ip": internal_ip})
+            yield _nat(translation, {"type": "snat", "external_ip": external_ip, "logical_ip": internal_ip}, view)
 
 
 def dnat_rows(rule: OvnDnatRule, translation: Translation, view: View, cluster: ClusterConfig) -> Iterator[Contribution]:
@@ -68,8 +68,12 @@ def _has_load_balancers(subnet: Subnet, cluster: ClusterConfig) -> bool:
     return subnet.metadata.name != cluster.node_switch and in_ovn(subnet.spec.provider) and subnet.spec.enable_lb is not False
 
 
-def _nat(router: str, columns: dict[str, Value]) -> Row:
-    return Row("NAT", columns, RowKey("Logical_Router", router).column("nat"))
+def _nat(translation: Translation, columns: dict[str, Value], view: View) -> Row:
+    """OVN finds the port of a rule by its external address. One from a routed pool is in the network of none."""
+    if translation.external.pool:
+        port, _ = view.vpc_ports(translation.vpc, translation.external.subnet_name)
+        columns = {**columns, "gateway_port": RowKey("Logical_Router_Port", port)}
+    return Row("NAT", columns, RowKey("Logical_Router", translation.vpc).column("nat"))
 
 
 def _bracketed(address: str) -> str:

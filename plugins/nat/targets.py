@@ -23,6 +23,7 @@ from ovnloom.sdk import (
     Object,
     Subnet,
     View,
+    bgp,
     net,
     shown,
     tenants,
@@ -48,11 +49,16 @@ VIPS: Kind[Vip] = Kind("kubeovn.io", "v1", "vips", "Vip", Vip, namespaced=False,
 
 
 class ExternalAddress(NamedTuple):
-    """An OvnEip with its lease and its Subnet."""
+    """An OvnEip with its lease, and the external *subnet* in which routers serve it. It may have its addresses from a routed *pool*."""
 
     eip: OvnEip
     lease: AddressLease
     subnet: Subnet
+    pool: Subnet | None = None
+
+    @property
+    def subnet_name(self) -> str:
+        return self.subnet.metadata.name
 
 
 class Target(NamedTuple):
@@ -84,7 +90,12 @@ def external_address_of(rule: Rule, view: View, cluster: ClusterConfig) -> Exter
     subnet = view.applied_subnet(lease.subnet) if lease else None
     if lease is None or subnet is None:
         raise Invalid(f"spec.ovnEip: OvnEip {name} has no address yet; check its conditions", level=Level.WAITING)
-    return ExternalAddress(eip, lease, subnet)
+    if not bgp.is_routed_pool(subnet):
+        return ExternalAddress(eip, lease, subnet)
+    external = view.applied_subnet(bgp.external_subnet_of(lease.subnet, view))
+    if (reason := bgp.why_pool_is_unusable(subnet, view)) or external is None:
+        raise Invalid(NotYet(f"spec.ovnEip: {reason}"))
+    return ExternalAddress(eip, lease, external, subnet)
 
 
 def used_before_deletion(rule: Rule, eip: OvnEip) -> bool:
@@ -246,9 +257,10 @@ def check_permitted(target: Target, external: ExternalAddress, view: View, clust
     """With strict tenants, raises ``Invalid`` if the external Subnet does not admit the Namespaces of the target."""
     if not tenants.strict(cluster, view):
         return
+    subnet = external.pool or external.subnet
     for namespace in _namespaces(target, view):
-        if refusal := tenants.why_not_join(external.subnet, namespace, view, cluster):
-            where = f"spec.ovnEip: Subnet {external.subnet.metadata.name} of OvnEip {external.eip.metadata.name}"
+        if refusal := tenants.why_not_join(subnet, namespace, view, cluster):
+            where = f"spec.ovnEip: Subnet {subnet.metadata.name} of OvnEip {external.eip.metadata.name}"
             raise Invalid(f"{where} {refusal}", reason=tenants.NOT_ALLOWED)
 
 

@@ -11,7 +11,8 @@ import structlog
 
 from ovnloom.plugins.speaker import model
 from ovnloom.plugins.speaker.model import EIPS, IPS, NAMESPACES, PODS, SERVICES, SUBNETS, Eip, Ip, Namespace, Pod, Service, Subnet
-from ovnloom.plugins.speaker.routes import Routes
+from ovnloom.plugins.speaker.routes import VIA, Routes
+from ovnloom.sdk.bgp import BGP_ROUTES, BgpRoute
 from ovnloom.sdk.kubernetes import Cache, Key, Kind, key_of
 from ovnloom.sdk.names import TENANTS
 from ovnloom.sdk.tenants import STRICT
@@ -50,6 +51,7 @@ class Announcer:
         self.pods: Cache[Pod] = Cache(PODS, self._pod_changed)
         self.services: Cache[Service] = Cache(SERVICES, self._service_changed)
         self.eips: Cache[Eip] = Cache(EIPS, self._eip_changed)
+        self.vpc_routes: Cache[BgpRoute] = Cache(BGP_ROUTES, self._vpc_route_changed)
         self._applied: dict[str, Subnet] = {}  # as they were when they were ready last
         self._strict = False  # whether the cluster's users distrust each other
 
@@ -58,7 +60,7 @@ class Announcer:
         """Those that the configuration needs."""
         caches: list[Cache[Any]] = []
         if not self._config.nat_gw_mode:
-            caches += [self.subnets, self.namespaces, self.ips, self.pods]
+            caches += [self.subnets, self.namespaces, self.ips, self.pods, self.vpc_routes]
             caches += [self.services] if self._config.announce_cluster_ip else []
         if self._config.nat_gw_mode or self._config.node_route_eip_mode:
             caches.append(self.eips)
@@ -144,6 +146,10 @@ class Announcer:
 
     def _eip_changed(self, _kind: Kind[Any], key: Key, _old: Any, new: Any) -> None:
         self._put(key, model.eip_blocks(new) if new is not None and self._ours(new) else ())
+
+    def _vpc_route_changed(self, _kind: Kind[Any], key: Key, _old: Any, new: Any) -> None:
+        routes = new.routes if new is not None else {}
+        self._put(key, [f"{block}{VIA}{next_hop}" for block, next_hop in routes.items()])
 
     def _ours(self, eip: Eip) -> bool:
         """Whether its traffic has to come here."""

@@ -9,6 +9,7 @@ from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, NamedTuple
 
 from ovnloom.plugins.speaker.neighbors import Session
+from ovnloom.plugins.speaker.routes import VIA
 
 if TYPE_CHECKING:
     from ovnloom.plugins.speaker.settings import SpeakerConfig
@@ -17,6 +18,9 @@ BFD = "bfd1"
 """The name of that protocol; those of BGP are called by the neighbour's address, see ``protocol_name``."""
 STATES = ("", "Idle", "Connect", "Active", "OpenSent", "OpenConfirm", "Established")
 """In the order of Kube-OVN's metric. ``Passive`` is Active for who waits to be called."""
+LEARNED = "learned"
+"""With an IP version, the name of the table with the routes of neighbours. The pipe that fills it has ``_pipe`` behind that."""
+MOST_LEARNED = 1000  # routes of each family from one neighbour
 
 
 class BirdOptions(NamedTuple):
@@ -37,15 +41,20 @@ def protocol_name(neighbor: str) -> str:
 
 
 def configuration(config: SpeakerConfig, options: BirdOptions, neighbors: Iterable[Session], routes: Mapping[int, Iterable[str]]) -> str:
-    """The whole file. *routes*: by IP version, blocks such as ``10.16.0.7/32``."""
+    """The whole file. *routes*: by IP version, blocks such as ``10.16.0.7/32``, or ``203.0.113.7/32 via 192.0.2.9``."""
     lines = [
         "log stderr all;",
+        "attribute ip vpc_port;",
         f"router id {options.router_id};",
         f"graceful restart wait {config.graceful_restart_deferral_time};",
         "protocol device { scan time 10; }",
     ]
     for version in (4, 6):
-        lines += [f"protocol static routes{version} {{ ipv{version};", *(f"route {block} unreachable;" for block in routes[version]), "}"]
+        lines += [f"protocol static routes{version} {{ ipv{version};", *_static_routes(routes[version]), "}"]
+    for version in (4, 6) if config.learn_routes else ():
+        table = f"{LEARNED}{version}"
+        learned = "import none; export where source = RTS_BGP; debug { routes };"
+        lines += [f"ipv{version} table {table};", f"protocol pipe {table}_pipe {{ table master{version}; peer table {table}; {learned} }}"]
     if options.interface:
         lines.append(f'protocol direct {{ ipv4; ipv6; interface "{options.interface}"; }}')
     if config.enable_bfd:
@@ -57,6 +66,13 @@ def configuration(config: SpeakerConfig, options: BirdOptions, neighbors: Iterab
     for neighbor in neighbors:
         lines += [f"protocol bgp '{protocol_name(neighbor.address)}' {{", *_session(config, options, neighbor), "}"]
     return "\n".join((*lines, ""))
+
+
+def _static_routes(routes: Iterable[str]) -> Iterator[str]:
+    """Yields each block once: while an address moves to another Vpc, it may have two next hops, of which the later one counts."""
+    next_hops = {block: next_hop for block, _, next_hop in (route.partition(VIA) for route in routes)}
+    for block, next_hop in next_hops.items():
+        yield f"route {block} unreachable {{ vpc_port = {next_hop}; }};" if next_hop else f"route {block} unreachable;"
 
 
 def _session(config: SpeakerConfig, options: BirdOptions, neighbor: Session) -> Iterator[str]:
@@ -76,10 +92,20 @@ def _session(config: SpeakerConfig, options: BirdOptions, neighbor: Session) -> 
     if config.enable_bfd and (neighbor.source or not neighbor.hops):  # over several hops it needs an address to speak from
         yield "bfd graceful;" if config.graceful_restart else "bfd yes;"
     for version in neighbor.families:
-        # Another filter is no reason to end the session, unlike the option `next hop address`.
-        hop = f"filter {{ bgp_next_hop = {neighbor.next_hops[version]}; accept; }}" if version in neighbor.next_hops else "all"
         extended = "extended next hop yes;" if version == 4 and neighbor.version == 6 else ""
-        yield f"ipv{version} {{ import none; export {hop}; {extended} }};"
+        yield f"ipv{version} {{ {_import(config, version)} {_export(neighbor.next_hops.get(version))} {extended} }};"
+
+
+def _import(config: SpeakerConfig, version: int) -> str:
+    """With ``gateway recursive``, BIRD also keeps a route whose next hop is on a VLAN in which the node has no address."""
+    blocks = ", ".join(f"{block}+" for block in map(str, config.learn_routes) if (":" in block) == (version == 6))
+    return f"import where net ~ [{blocks}]; import limit {MOST_LEARNED} action block; gateway recursive;" if blocks else "import none;"
+
+
+def _export(own_next_hop: str | None) -> str:
+    """What one neighbour says is not passed to others. Another filter is no reason to end the session, unlike ``next hop address``."""
+    otherwise = f"else bgp_next_hop = {own_next_hop};" if own_next_hop else ""
+    return f"export filter {{ if source = RTS_BGP then reject; if defined(vpc_port) then bgp_next_hop = vpc_port; {otherwise} accept; }};"
 
 
 # the log
@@ -179,3 +205,15 @@ def parse_states(lines: Iterable[str]) -> dict[str, State]:
             way, _ = change
             now.routes[change] += int(rest.split()[0 if way == "received" else -1])
     return by_protocol
+
+
+def parse_learned(lines: Iterable[str]) -> set[str]:
+    """Of ``show route all``: each route as ``PREFIX via NEXT-HOP``. Further routes to a prefix do not repeat it."""
+    routes, prefix = set[str](), ""
+    for line in lines:
+        first, *others = line.split() or [""]
+        if "/" in first and not line[0].isspace():
+            prefix = first
+        elif first == "BGP.next_hop:" and others:
+            routes.add(f"{prefix}{VIA}{others[0]}")
+    return routes

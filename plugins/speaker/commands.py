@@ -20,6 +20,7 @@ from prometheus_client import REGISTRY
 from ovnloom.plugins.speaker import bird
 from ovnloom.plugins.speaker.announcer import Announcer, SpeakerLocation
 from ovnloom.plugins.speaker.engine import Engine, needs_method
+from ovnloom.plugins.speaker.learning import LearnedRoutes
 from ovnloom.plugins.speaker.metrics import SessionHistory, SpeakerMetrics
 from ovnloom.plugins.speaker.neighbors import free_port, router_id, usual_source
 from ovnloom.plugins.speaker.sessions import Sessions
@@ -76,11 +77,19 @@ class Speaker:
             options.folder,
             self._configuration,
             self.sessions.addresses,
-            self.history.record_line,
+            self._record_line,
             graceful=config.graceful_restart,
             within=options.within,
         )
         self.announcer = Announcer(config, options.location, self.engine.changed)
+        self.learned: LearnedRoutes | None = None
+        if client and config.learn_routes and not config.nat_gw_mode:
+            self.learned = LearnedRoutes(options.location.node, self.engine.socket, client, config.graceful_restart_deferral_time)
+
+    def _record_line(self, line: bird.Line) -> None:
+        self.history.record_line(line)
+        if self.learned:
+            self.learned.record_line(line)
 
     def unready(self) -> list[str]:
         """A neighbour that does not answer is none of these: no other pod would do better. Metrics tell."""
@@ -119,6 +128,8 @@ class Speaker:
             caches = self.announcer.caches
             if any(neighbor.node_selector for neighbor in self._config.neighbors):  # else it need not know its Node
                 caches.append(self.node)
+            if self.learned:
+                caches.append(self.learned.cache)
             reflectors = [Reflector(client, cache) for cache in caches] if client else []
             for reflector in reflectors:
                 tasks.create_task(reflector.run())
@@ -139,9 +150,12 @@ class Speaker:
             routes=sum(len(self.announcer.routes.family(version)) for version in (4, 6)),
             router_id=self._bird_options.router_id,
         )
+        reporting = asyncio.create_task(self.learned.run()) if self.learned else None
         try:
             await self.engine.run()
         finally:
+            if reporting:
+                reporting.cancel()
             self.sessions.stop()
 
     def metrics(self) -> SpeakerMetrics:

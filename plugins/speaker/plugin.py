@@ -1,4 +1,4 @@
-"""``kube-ovn-speaker``: routers learn where pods are. It renders nothing; the program is in ``commands.py``."""
+"""``kube-ovn-speaker``: routers learn where pods and the addresses of Vpcs are. It renders no rows; the program is in ``commands.py``."""
 
 from __future__ import annotations
 
@@ -12,13 +12,16 @@ from typing import Annotated, Optional
 
 from typer import Option
 
+from ovnloom.plugins.speaker import vpcs
 from ovnloom.plugins.speaker.announcer import SpeakerLocation
 from ovnloom.plugins.speaker.model import ANNOUNCEMENT_MODES, CLUSTER, MOST_OF_POD, SERVICES, Service, fewer
 from ovnloom.plugins.speaker.settings import SpeakerConfig
 from ovnloom.sdk import (
+    IPS,
     NAMESPACES,
     PODS,
     SUBNETS,
+    ConditionedNode,
     ConfigError,
     Contribution,
     Kind,
@@ -29,13 +32,18 @@ from ovnloom.sdk import (
     Problem,
     Subnet,
     View,
+    Vpc,
     Wrong,
+    bgp,
     hookimpl,
+    key_of,
     register_limit,
     shown,
 )
 from ovnloom.sdk.commands import BindLocalIp, Kubeconfig, LogLevel, SecureServing, go_on_as, own_addresses
 from ovnloom.sdk.names import ALLOW_ROUTES, BGP, LOGICAL_SWITCH, in_ovn
+from ovnloom.sdk.routes import ROUTED_VPCS
+from ovnloom.sdk.service_ranges import SERVICE_CIDRS
 from ovnloom.sdk.tenants import NOT_ALLOWED, strict
 
 register_limit("Pod", "IP objects", "addresses that routers are told", MOST_OF_POD)
@@ -49,11 +57,20 @@ class SpeakerPlugin(Plugin):
 
     @hookimpl
     def resource_kinds(self) -> Iterable[Kind[Object]]:
-        return [SUBNETS, PODS, NAMESPACES, *([SERVICES] if self.config.announce_cluster_ip else [])]
+        of_vpcs = (ROUTED_VPCS, IPS, SERVICE_CIDRS, vpcs.SPEAKING_NODES, bgp.BGP_ROUTES, bgp.BGP_SPEAKERS)
+        return [vpcs.ANNOUNCED_SUBNETS, PODS, NAMESPACES, *of_vpcs, *([SERVICES] if self.config.announce_cluster_ip else [])]
+
+    @hookimpl
+    def validate(self, obj: Object, view: View) -> Iterable[str]:
+        if not isinstance(obj, Subnet):
+            return ()
+        if bgp.is_routed_pool(obj) or bgp.ROUTED_THROUGH in obj.metadata.annotations:
+            return vpcs.pool_errors(obj, view, self.cluster)
+        return vpcs.errors_in_default_vpc(obj, view) if in_ovn(obj.spec.provider) and not self._is_in_custom_vpc(obj) else ()
 
     @hookimpl
     def desired_state(self, obj: Object, view: View) -> Iterable[Contribution]:
-        """Nothing. It tells the author of a pod that no router hears of it: who writes a Deployment sees no warning of ``kubectl``."""
+        """Also tells the author of a pod that no router hears of it: who writes a Deployment sees no warning of ``kubectl``."""
         if isinstance(obj, Pod) and BGP in obj.metadata.annotations:
             for subnet in dict.fromkeys(pod_lease.subnet for pod_lease in view.leases(obj) if pod_lease.in_ovn):
                 for message in self._not_allowed(obj, [subnet], view):
@@ -63,15 +80,37 @@ class SpeakerPlugin(Plugin):
         if isinstance(obj, Service):
             for message in self._service_not_allowed(obj, view):
                 view.warn(message, NOT_ALLOWED)
-        return ()
+        if isinstance(obj, Subnet) and not obj.metadata.deletion_timestamp:
+            return self._routes_of(obj, view)
+        if isinstance(obj, Vpc):
+            for message in vpcs.vpc_warnings(obj, self.config, self.cluster):
+                view.warn(message, vpcs.NOT_ANNOUNCED)
+        return vpcs.speaker_of(obj) if isinstance(obj, ConditionedNode) and self.config.learn_routes else ()
+
+    @hookimpl
+    def explain(self, obj: Object, view: View) -> Iterable[str]:
+        if isinstance(obj, Subnet) and bgp.is_routed_pool(obj):
+            yield f"is a routed pool: its addresses are announced through Subnet {bgp.external_subnet_of(obj.metadata.name, view)}"
+        if isinstance(obj, Subnet) and self._is_in_custom_vpc(obj) and vpcs.asks_for_routes(obj):
+            reason = vpcs.why_not_announced(obj, view, self.cluster)
+            yield reason or bgp.describe_route(key_of(SUBNETS, obj), view) or "BGP announces it once its Vpc has a gateway node"
+        if isinstance(obj, Vpc) and obj.metadata.name != self.cluster.router:
+            yield from (f"has learned the route to {block} via {next_hop} by BGP" for block, next_hop in bgp.learned_routes(obj, view))
 
     @hookimpl
     def admission_warnings(self, obj: Object, view: View) -> Iterable[str]:
         mode = obj.metadata.annotations.get(BGP, "")
-        if mode not in ANNOUNCEMENT_MODES:
+        if isinstance(obj, Vpc):
+            yield from map(Wrong, vpcs.vpc_warnings(obj, self.config, self.cluster))
+        elif mode not in ANNOUNCEMENT_MODES:
             yield Wrong(f"annotation {BGP}: {shown(mode)} means nothing, and nothing is announced; write true, cluster, local or false")
-        elif isinstance(obj, Subnet) and ANNOUNCEMENT_MODES[mode] and obj.spec.vpc not in ("", self.cluster.router):
-            yield f"annotation {BGP}: nodes have no way to pods of Vpc {shown(obj.spec.vpc)}, so nothing is announced"
+        elif isinstance(obj, Subnet) and bgp.is_routed_pool(obj):
+            yield from (
+                [f"annotation {BGP}: has no effect, because each address of a routed pool is announced while it works"] if mode else ()
+            )
+        elif isinstance(obj, Subnet) and ANNOUNCEMENT_MODES[mode] and self._is_in_custom_vpc(obj):
+            reason = vpcs.why_not_announced(obj, view, self.cluster)
+            yield from [f"annotation {BGP}: {reason}"] if reason else ()
         elif isinstance(obj, Subnet) and ANNOUNCEMENT_MODES[mode] and not in_ovn(obj.spec.provider):
             yield f"annotation {BGP}: nodes have no way to the network {shown(obj.spec.provider)}, so nothing is announced"
         elif isinstance(obj, Subnet) and _loses_udp_replies(obj):
@@ -123,6 +162,19 @@ class SpeakerPlugin(Plugin):
             "log_level": log_level,
         }
         go_on_as("ovnloom.plugins.speaker.commands", options)
+
+    def _is_in_custom_vpc(self, subnet: Subnet) -> bool:
+        return subnet.spec.vpc not in ("", self.cluster.router)
+
+    def _routes_of(self, subnet: Subnet, view: View) -> Iterable[Contribution]:
+        """Returns the BgpRoute of a Subnet in a custom Vpc. Warns if routers do not hear of such a Subnet, or of a routed pool."""
+        is_in_vpc = self._is_in_custom_vpc(subnet) and vpcs.asks_for_routes(subnet)
+        if is_in_vpc and (reason := vpcs.why_not_announced(subnet, view, self.cluster)):
+            view.warn(f"annotation {BGP}: {reason}", vpcs.NOT_ANNOUNCED)
+            return ()
+        if (is_in_vpc or bgp.is_routed_pool(subnet)) and (reason := vpcs.why_no_speaker(subnet, self.config, view)):
+            view.warn(reason, vpcs.NOT_ANNOUNCED)
+        return vpcs.subnet_routes(subnet, view) if is_in_vpc else ()
 
     def _subnets(self, pod: Pod, view: View) -> list[str]:
         """Those that *pod* may get an address of."""

@@ -10,6 +10,8 @@ from collections.abc import Iterable, Mapping
 
 from ovnloom.sdk.kubernetes import Key
 
+VIA = " via "  # stands between a block and its next hop, if that is not this node
+
 
 class Routes:
     """Blocks as text. One that several objects ask for goes when the last of them does. *most* are announced of each IP version."""

@@ -6,7 +6,7 @@ import re
 from ipaddress import IPv4Address, IPv6Address, ip_address
 from typing import Annotated, Any
 
-from pydantic import BeforeValidator, Field, IPvAnyAddress, field_validator, model_validator
+from pydantic import BeforeValidator, Field, IPvAnyAddress, IPvAnyNetwork, field_validator, model_validator
 
 from ovnloom.plugins.speaker.neighbors import AUTH_KEY
 from ovnloom.sdk import Settings
@@ -65,6 +65,7 @@ class SpeakerConfig(Settings):
     passivemode: bool = False
     extended_nexthop: bool = False
     announce_cluster_ip: bool = False
+    learn_routes: Annotated[tuple[IPvAnyNetwork, ...], BeforeValidator(_listed)] = ()
     max_routes: int = Field(default=50_000, ge=1)
     graceful_restart: bool = False
     graceful_restart_time: Seconds = Field(default=90, ge=1, le=4095)
@@ -93,6 +94,12 @@ class SpeakerConfig(Settings):
         if self.nat_gw_mode and self.node_route_eip_mode:
             raise ValueError("natGwMode is for a speaker in the gateway's pod, nodeRouteEipMode for one on the node; choose one")
         return self
+
+    @property
+    def families(self) -> set[int]:
+        """The IP versions whose routes some router is told."""
+        addresses = (*self.neighbor_address, *self.neighbor_ipv6_address, *(neighbor.address for neighbor in self.neighbors))
+        return {4, 6} if self.extended_nexthop and addresses else {ip_address(address).version for address in addresses}
 
     def to_json(self) -> str:
         """All of it, as ``commands.settings`` reads it."""

@@ -39,6 +39,7 @@ from ovnloom.sdk import (
     shown,
     with_restored_addresses,
 )
+from ovnloom.sdk.bgp import NO_GATEWAY
 from ovnloom.sdk.forwarded import narrow_subnets
 from ovnloom.sdk.names import CHASSIS, NO_ATTACHMENT, ROUTER_OF, in_ovn, localnet_port, report_key
 from ovnloom.sdk.ovn import derived_mac
@@ -200,6 +201,8 @@ def contributions(external_port: ExternalPort, vpc: Vpc, view: View) -> Iterator
         yield from _too_big_policies(external_port, lease) if options else ()
         yield from _after_failover(external_port, view)
         _warn_of_second_gateway(external_port, gateway_nodes, view)
+        if all(gateway.cut_off or not gateway.ready for gateway in gateway_nodes):  # BGP then withdraws its addresses
+            yield MapEntries(RowKey("Logical_Router_Port", name), "external_ids", {NO_GATEWAY: "true"})
 
 
 def _warn_of_second_gateway(external_port: ExternalPort, gateway_nodes: Sequence[Gateway], view: View) -> None:

@@ -28,6 +28,7 @@ from ovnloom.sdk import (
 )
 from ovnloom.sdk import Vpc as CommonVpc
 from ovnloom.sdk import VpcSpec as CommonVpcSpec
+from ovnloom.sdk.bgp import learned_routes
 from ovnloom.sdk.names import UNMANAGED_ROUTER_LABEL
 
 ROUTE_POLICIES = {"": "dst-ip", "policyDst": "dst-ip", "policySrc": "src-ip"}
@@ -249,3 +250,12 @@ def deletion_blockers(vpc: Vpc, view: View) -> Iterator[str]:
     subnets = [subnet.metadata.name for subnet in view.select(SUBNETS, "vpc", vpc.metadata.name)]
     if vpc.metadata.deletion_timestamp and subnets:
         yield in_use_message(vpc, subnets)
+
+
+def with_learned_routes(vpc: Vpc, view: View, default_vpc: str) -> Vpc:
+    """Returns *vpc* with the routes that it has learned by BGP among its static ones."""
+    learned = learned_routes(vpc, view) if vpc.metadata.name != default_vpc else []
+    if not learned:
+        return vpc
+    routes = [StaticRoute(cidr=str(block), next_hop_ip=str(next_hop)) for block, next_hop in learned]
+    return msgspec.structs.replace(vpc, spec=msgspec.structs.replace(vpc.spec, static_routes=[*vpc.spec.static_routes, *routes]))

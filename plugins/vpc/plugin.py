@@ -132,7 +132,7 @@ class VpcPlugin(Plugin):
                 if errors := self._problems(obj):  # it is not validated any more
                     raise Invalid(errors[0], reason=VPCS.invalid_reason)
             yield Finalizer(key_of(VPCS, obj))
-            obj = peerings.without_link_local(obj, view)
+            obj = model.with_learned_routes(peerings.without_link_local(obj, view), view, self.cluster.router)
             external_ports = external.ports_of(obj, self.cluster, view)
             yield rows.router(obj)
             yield from self._routing(obj, subnets, external_ports, view)

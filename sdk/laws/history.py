@@ -12,7 +12,7 @@ import msgspec
 from ovnloom.core.kube.kinds import IPS, NODES, PODS, Ip
 from ovnloom.core.kube.names import ALLOCATED, ANNOTATION, IP_ADDRESS, LOGICAL_SWITCH, MAC_ADDRESS
 from ovnloom.core.process import admission
-from ovnloom.sdk.laws.clusters import Cluster, Refused
+from ovnloom.sdk.laws.clusters import LONGEST_TOMBSTONE, Cluster, Refused
 from ovnloom.sdk.laws.edits import Edit, edits_of
 from ovnloom.sdk.laws.manifests import Identity, Manifest, identity
 from ovnloom.sdk.laws.state import Fact, differences, node_facts, objects_in, row_facts, status_facts
@@ -171,6 +171,7 @@ def _without_history(scenario: Scenario, cluster: Cluster, life: Life) -> FakeCl
     for ip in cast("list[Ip]", cluster.caches[IPS.resource].all()):
         fresh.put({"apiVersion": IPS.api_version, "kind": IPS.kind, **plain(ip)})
     fresh.settle()
+    fresh.elapse(LONGEST_TOMBSTONE)  # objects that a plugin creates come one after the other
     return fresh
 
 

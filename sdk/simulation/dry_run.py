@@ -28,6 +28,7 @@ from ovnloom.core.ovn.committer import CommitStatus, UnitResult, parts_of
 from ovnloom.core.ovn.encode import encode
 from ovnloom.core.ovn.ops import Insert, Mutate, Op, Update
 from ovnloom.core.ovn.session import Session, Tls
+from ovnloom.core.reading.readers import READY_CONDITION
 from ovnloom.sdk.simulation.memory import Database
 
 if TYPE_CHECKING:
@@ -117,17 +118,21 @@ class DryRun:
             if self.engine.busy:
                 self.step()
             else:
-                self._write_statuses()
-                if not self.engine.busy:  # else a plugin reads what a status says
+                is_read = self._write_statuses()
+                if not is_read and not self.engine.busy:  # else a plugin reads what a status says
                     return
         raise AssertionError("it never settles")
 
-    def _write_statuses(self) -> None:
+    def _write_statuses(self) -> bool:
+        """Returns whether a status that was written is read by that of another object."""
         statuses, failures = self.engine.statuses(NOW, self.now)
         self.record_failures(failures)
         for write in statuses:
             self.writes.append(write)
             self._patch(write)
+            self.engine.status_written(write.key)
+        readers = self.engine.marks.status_readers
+        return any(any(readers.of((READY_CONDITION, *write.key))) for write in statuses)
 
     def step(self) -> Batch:
         batch = self.engine.step(self.database.replica, now=self.now)

@@ -19,7 +19,7 @@ from tests.e2e.paths.site import wait_for_removal
 from tests.thorough import FULL
 
 HERE = Path(__file__).parent
-LONG = ["test_alerts.py", "test_on_the_wire.py", "test_outages.py"]  # each takes five to ten minutes
+LONG = ["test_alerts.py", "test_many_vpcs.py", "test_on_the_wire.py", "test_outages.py"]  # each takes five to ten minutes
 collect_ignore = [] if FULL else LONG
 # Files whose tests stop nothing, change nothing of others, and do not mind if others come and go: they run side by side.
 # A test of such a file that is different has the mark `alone`.
@@ -32,7 +32,9 @@ SIDE_BY_SIDE = {
     )
 }
 # Files whose tests stop nothing either, but give the nodes a bridge or a daemon, which those above would notice. They come after them.
-CHANGING_NODES = {f"test_{name}.py" for name in ("egress_gateway", "nat_gateway", "outside", "speaker", "vlans", "vpc_services")}
+CHANGING_NODES = {
+    f"test_{name}.py" for name in ("egress_gateway", "nat_gateway", "outside", "speaker", "tenant_networks", "vlans", "vpc_services")
+}
 
 
 def running_bed() -> Plan | None:

@@ -16,7 +16,7 @@ from ovnloom.sandbox.command import run
 from ovnloom.sandbox.paths import CHECKOUT
 
 PROJECT = tomllib.loads((CHECKOUT / "pyproject.toml").read_text())["project"]
-TEST_TOOLS = ("hypothesis", "pytest", "pytest-asyncio", "pytest-xdist")
+TEST_TOOLS = ("hypothesis", "py-rattler", "pytest", "pytest-asyncio", "pytest-xdist")
 
 
 def locked(file: str) -> dict[str, str]:

@@ -81,6 +81,17 @@ rules:
   - apiGroups: [kubeovn.io]
     resources: [subnets, ips]
     verbs: [list, watch]
+  - apiGroups: [ovnloom.io]
+    resources: [bgp-routes]
+    verbs: [list, watch]
+  {{- if $speaker.learnRoutes }}
+  - apiGroups: [ovnloom.io]
+    resources: [bgp-speakers]
+    verbs: [list, watch]
+  - apiGroups: [ovnloom.io]
+    resources: [bgp-speakers/status]
+    verbs: [patch]  # of its node only, by the policy below
+  {{- end }}
   {{- if $speaker.announceClusterIp }}
   - apiGroups: [""]
     resources: [services]
@@ -103,6 +114,32 @@ metadata: {name: "system:kube-ovn-speaker"}
 roleRef: {apiGroup: rbac.authorization.k8s.io, kind: ClusterRole, name: "system:kube-ovn-speaker"}
 subjects:
   - {kind: ServiceAccount, name: kube-ovn-speaker, namespace: {{ .Values.namespace }}}
+{{- if $speaker.learnRoutes }}
+---
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicy
+metadata: {name: kube-ovn-speaker-own-node}
+spec:
+  failurePolicy: Fail
+  matchConstraints:
+    resourceRules:
+      - {apiGroups: [ovnloom.io], apiVersions: ["*"], resources: [bgp-speakers/status], operations: [UPDATE]}
+  matchConditions:
+    - name: a-speaker
+      expression: request.userInfo.username == "system:serviceaccount:{{ .Values.namespace }}:kube-ovn-speaker"
+  validations:
+    - expression: >-
+        "authentication.kubernetes.io/node-name" in request.userInfo.extra &&
+        request.name in request.userInfo.extra["authentication.kubernetes.io/node-name"]
+      message: a speaker may report only the routes of the Node it runs on
+---
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicyBinding
+metadata: {name: kube-ovn-speaker-own-node}
+spec:
+  policyName: kube-ovn-speaker-own-node
+  validationActions: [Deny]
+{{- end }}
 ---
 {{ include "ovnloom.metricsService" (list . "kube-ovn-speaker" 10667) }}
 {{- if .Values.func.SECURE_SERVING }}

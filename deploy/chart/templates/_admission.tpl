@@ -165,6 +165,33 @@
   - UPDATE
   - DELETE
 - apiGroups:
+  - ovnloom.io
+  apiVersions:
+  - v1
+  resources:
+  - tenantnetworkclasses
+  operations:
+  - CREATE
+  - UPDATE
+- apiGroups:
+  - ovnloom.io
+  apiVersions:
+  - v1
+  resources:
+  - tenantnetworks
+  operations:
+  - CREATE
+  - UPDATE
+- apiGroups:
+  - ovnloom.io
+  apiVersions:
+  - v1
+  resources:
+  - publicaddresses
+  operations:
+  - CREATE
+  - UPDATE
+- apiGroups:
   - kubeovn.io
   apiVersions:
   - v1
@@ -367,6 +394,7 @@
 - page
 - pinger
 - qos
+- selfservice
 - service
 - speaker
 - subnet

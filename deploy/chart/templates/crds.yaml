@@ -67,6 +67,98 @@ spec:
 apiVersion: apiextensions.k8s.io/v1
 kind: CustomResourceDefinition
 metadata:
+  name: bgp-routes.ovnloom.io
+  annotations:
+    helm.sh/resource-policy: keep
+spec:
+  group: ovnloom.io
+  scope: Cluster
+  names:
+    kind: BgpRoute
+    listKind: BgpRouteList
+    plural: bgp-routes
+    singular: bgp-route
+  versions:
+  - name: v1
+    served: true
+    storage: true
+    additionalPrinterColumns:
+    - name: Prefixes
+      type: string
+      jsonPath: .spec.prefixes
+    - name: NextHops
+      type: string
+      jsonPath: .spec.nextHops
+    - name: Vpc
+      type: string
+      jsonPath: .spec.vpc
+    schema:
+      openAPIV3Schema:
+        type: object
+        properties:
+          apiVersion:
+            type: string
+          kind:
+            type: string
+          metadata:
+            type: object
+          spec:
+            type: object
+            properties:
+              prefixes:
+                description: CIDR blocks, separated by commas.
+                type: string
+              nextHops:
+                description: The addresses of the Vpc's external port, one of each family.
+                type: string
+              vpc:
+                type: string
+              subnet:
+                description: The external Subnet of the next hops.
+                type: string
+---
+apiVersion: apiextensions.k8s.io/v1
+kind: CustomResourceDefinition
+metadata:
+  name: bgp-speakers.ovnloom.io
+  annotations:
+    helm.sh/resource-policy: keep
+spec:
+  group: ovnloom.io
+  scope: Cluster
+  names:
+    kind: BgpSpeaker
+    listKind: BgpSpeakerList
+    plural: bgp-speakers
+    singular: bgp-speaker
+  versions:
+  - name: v1
+    served: true
+    storage: true
+    subresources:
+      status: {}
+    schema:
+      openAPIV3Schema:
+        type: object
+        properties:
+          apiVersion:
+            type: string
+          kind:
+            type: string
+          metadata:
+            type: object
+          status:
+            type: object
+            properties:
+              learnedRoutes:
+                description: Each as PREFIX via NEXT-HOP.
+                type: array
+                items:
+                  type: string
+---
+apiVersion: apiextensions.k8s.io/v1
+kind: CustomResourceDefinition
+metadata:
   name: dnsnameresolvers.kubeovn.io
   annotations:
     helm.sh/resource-policy: keep
@@ -1666,6 +1758,92 @@ spec:
 apiVersion: apiextensions.k8s.io/v1
 kind: CustomResourceDefinition
 metadata:
+  name: publicaddresses.ovnloom.io
+  annotations:
+    helm.sh/resource-policy: keep
+spec:
+  group: ovnloom.io
+  scope: Namespaced
+  names:
+    kind: PublicAddress
+    listKind: PublicAddressList
+    plural: publicaddresses
+    singular: publicaddress
+  versions:
+  - name: v1
+    served: true
+    storage: true
+    subresources:
+      status: {}
+    additionalPrinterColumns:
+    - name: Addresses
+      type: string
+      jsonPath: .status.addresses
+    - name: Ready
+      type: string
+      jsonPath: .status.conditions[?(@.type=="Ready")].status
+    schema:
+      openAPIV3Schema:
+        type: object
+        properties:
+          apiVersion:
+            type: string
+          kind:
+            type: string
+          metadata:
+            type: object
+          spec:
+            type: object
+            properties:
+              pod:
+                description: The name of the Pod that gets the address.
+                type: string
+                maxLength: 253
+                pattern: ^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$
+              virtualMachine:
+                description: The name of a VirtualMachine, in place of pod.
+                type: string
+                maxLength: 253
+                pattern: ^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$
+              network:
+                description: The TenantNetwork of the target; by default that of the Namespace.
+                type: string
+                maxLength: 253
+          status:
+            type: object
+            properties:
+              conditions:
+                type: array
+                items:
+                  type: object
+                  properties:
+                    type:
+                      type: string
+                    status:
+                      type: string
+                    reason:
+                      type: string
+                    message:
+                      type: string
+                    observedGeneration:
+                      type: integer
+                      format: int64
+                    lastUpdateTime:
+                      type: string
+                      format: date-time
+                    lastTransitionTime:
+                      type: string
+                      format: date-time
+                  required:
+                  - type
+                  - status
+              addresses:
+                description: The public addresses, one of each family, separated by a comma.
+                type: string
+---
+apiVersion: apiextensions.k8s.io/v1
+kind: CustomResourceDefinition
+metadata:
   name: qos-policies.kubeovn.io
   annotations:
     helm.sh/resource-policy: keep
@@ -2581,6 +2759,210 @@ spec:
                 type: string
               service:
                 type: string
+---
+apiVersion: apiextensions.k8s.io/v1
+kind: CustomResourceDefinition
+metadata:
+  name: tenantnetworkclasses.ovnloom.io
+  annotations:
+    helm.sh/resource-policy: keep
+spec:
+  group: ovnloom.io
+  scope: Cluster
+  names:
+    kind: TenantNetworkClass
+    listKind: TenantNetworkClassList
+    plural: tenantnetworkclasses
+    singular: tenantnetworkclass
+  versions:
+  - name: v1
+    served: true
+    storage: true
+    subresources:
+      status: {}
+    additionalPrinterColumns:
+    - name: Blocks
+      type: string
+      jsonPath: .spec.blocks
+    - name: External
+      type: string
+      jsonPath: .spec.externalSubnet
+    - name: Ready
+      type: string
+      jsonPath: .status.conditions[?(@.type=="Ready")].status
+    schema:
+      openAPIV3Schema:
+        type: object
+        properties:
+          apiVersion:
+            type: string
+          kind:
+            type: string
+          metadata:
+            type: object
+          spec:
+            type: object
+            properties:
+              blocks:
+                description: Networks choose their blocks within these.
+                type: array
+                items:
+                  type: string
+              externalSubnet:
+                description: The routed pool or external Subnet for egress and PublicAddresses. Without one, the networks have neither.
+                type: string
+              namespaceSelector:
+                type: object
+                properties:
+                  matchExpressions:
+                    type: array
+                    items:
+                      type: object
+                      properties:
+                        key:
+                          type: string
+                        operator:
+                          type: string
+                        values:
+                          type: array
+                          items:
+                            type: string
+                      required:
+                      - key
+                      - operator
+                  matchLabels:
+                    type: object
+                    additionalProperties:
+                      type: string
+                x-kubernetes-map-type: atomic
+            required:
+            - blocks
+          status:
+            type: object
+            properties:
+              conditions:
+                type: array
+                items:
+                  type: object
+                  properties:
+                    type:
+                      type: string
+                    status:
+                      type: string
+                    reason:
+                      type: string
+                    message:
+                      type: string
+                    observedGeneration:
+                      type: integer
+                      format: int64
+                    lastUpdateTime:
+                      type: string
+                      format: date-time
+                    lastTransitionTime:
+                      type: string
+                      format: date-time
+                  required:
+                  - type
+                  - status
+---
+apiVersion: apiextensions.k8s.io/v1
+kind: CustomResourceDefinition
+metadata:
+  name: tenantnetworks.ovnloom.io
+  annotations:
+    helm.sh/resource-policy: keep
+spec:
+  group: ovnloom.io
+  scope: Namespaced
+  names:
+    kind: TenantNetwork
+    listKind: TenantNetworkList
+    plural: tenantnetworks
+    singular: tenantnetwork
+  versions:
+  - name: v1
+    served: true
+    storage: true
+    subresources:
+      status: {}
+    additionalPrinterColumns:
+    - name: CIDR
+      type: string
+      jsonPath: .spec.cidrBlock
+    - name: Egress
+      type: string
+      jsonPath: .status.egressAddresses
+    - name: Ready
+      type: string
+      jsonPath: .status.conditions[?(@.type=="Ready")].status
+    schema:
+      openAPIV3Schema:
+        type: object
+        properties:
+          apiVersion:
+            type: string
+          kind:
+            type: string
+          metadata:
+            type: object
+          spec:
+            type: object
+            properties:
+              cidrBlock:
+                description: The addresses of its Pods.
+                type: string
+              className:
+                description: Its TenantNetworkClass; by default the only one that admits the Namespace.
+                type: string
+                maxLength: 253
+              peers:
+                description: Networks to connect to, as NAMESPACE/NAME. Each must list this one too.
+                type: array
+                items:
+                  type: string
+                  pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?/[a-z0-9]([-a-z0-9.]*[a-z0-9])?$
+            required:
+            - cidrBlock
+          status:
+            type: object
+            properties:
+              conditions:
+                type: array
+                items:
+                  type: object
+                  properties:
+                    type:
+                      type: string
+                    status:
+                      type: string
+                    reason:
+                      type: string
+                    message:
+                      type: string
+                    observedGeneration:
+                      type: integer
+                      format: int64
+                    lastUpdateTime:
+                      type: string
+                      format: date-time
+                    lastTransitionTime:
+                      type: string
+                      format: date-time
+                  required:
+                  - type
+                  - status
+              vpc:
+                description: The Vpc that was made for it.
+                type: string
+              egressAddresses:
+                description: What external hosts see as the source of its Pods.
+                type: string
+              peers:
+                description: Those of spec.peers that it is connected to.
+                type: array
+                items:
+                  type: string
 ---
 apiVersion: apiextensions.k8s.io/v1
 kind: CustomResourceDefinition

@@ -674,6 +674,66 @@ subjects:
 - kind: ServiceAccount
   name: kube-ovn-cni
   namespace: '{{ .Values.namespace }}'
+{{- if include "ovnloom.enabled" (list . "selfservice") }}
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRole
+metadata:
+  name: system:ovn:selfservice
+rules:
+- apiGroups:
+  - ovnloom.io
+  resources:
+  - tenantnetworkclasses
+  - tenantnetworks
+  - publicaddresses
+  verbs:
+  - get
+  - list
+  - watch
+  - patch
+- apiGroups:
+  - ovnloom.io
+  resources:
+  - tenantnetworkclasses/status
+  - tenantnetworks/status
+  - publicaddresses/status
+  verbs:
+  - patch
+- apiGroups:
+  - networking.k8s.io
+  resources:
+  - servicecidrs
+  verbs:
+  - get
+  - list
+  - watch
+- apiGroups:
+  - kubeovn.io
+  resources:
+  - vpcs
+  - subnets
+  - ovn-eips
+  - ovn-fips
+  - ovn-snat-rules
+  verbs:
+  - create
+  - patch
+  - delete
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRoleBinding
+metadata:
+  name: system:ovn:selfservice
+roleRef:
+  apiGroup: rbac.authorization.k8s.io
+  kind: ClusterRole
+  name: system:ovn:selfservice
+subjects:
+- kind: ServiceAccount
+  name: ovn
+  namespace: '{{ .Values.namespace }}'
+{{- end }}
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
@@ -727,6 +787,45 @@ roleRef:
   apiGroup: rbac.authorization.k8s.io
   kind: ClusterRole
   name: system:ovn:service
+subjects:
+- kind: ServiceAccount
+  name: ovn
+  namespace: '{{ .Values.namespace }}'
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRole
+metadata:
+  name: system:ovn:speaker
+rules:
+- apiGroups:
+  - networking.k8s.io
+  resources:
+  - servicecidrs
+  verbs:
+  - get
+  - list
+  - watch
+- apiGroups:
+  - ovnloom.io
+  resources:
+  - bgp-routes
+  - bgp-speakers
+  verbs:
+  - get
+  - list
+  - watch
+  - create
+  - patch
+  - delete
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRoleBinding
+metadata:
+  name: system:ovn:speaker
+roleRef:
+  apiGroup: rbac.authorization.k8s.io
+  kind: ClusterRole
+  name: system:ovn:speaker
 subjects:
 - kind: ServiceAccount
   name: ovn

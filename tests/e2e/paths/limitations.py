@@ -8,7 +8,7 @@ from tests.e2e.paths.case import HOSTS, LARGE, NODES, PODS_OF_ITS_VPC, PODS_OF_O
 from tests.e2e.paths.network import Server
 from tests.e2e.paths.probes import Outcome
 from tests.e2e.paths.site import Site
-from tests.e2e.paths.table import BY_NAT_GATEWAY, BY_ROUTER, CUSTOM_VPCS, EXTERNAL, FLOATING, Host, Mtu, WayIn, WayOut
+from tests.e2e.paths.table import BY_NAT_GATEWAY, BY_ROUTER, CUSTOM_VPCS, EXTERNAL, FLOATING, Host, Mtu, Pool, WayIn, WayOut
 
 ROUTED_UDP = Limitation("routed-udp", request_arrives=True)
 NODE_TO_ROUTER_LB = Limitation("node-to-router-lb", request_arrives=True, warning="nodes get no reply")
@@ -90,7 +90,7 @@ def _has_load_balancer(site: Site, server: Server) -> bool:
 
 def _of_userspace(site: Site, case: Case) -> Limitation | None:
     way, peer, target = case.way, case.peer, case.server.target
-    if peer == Peer.TRANSLATED_POD and way in BY_ROUTER - FLOATING:
+    if peer == Peer.TRANSLATED_POD and way in BY_ROUTER - FLOATING and target.pool == Pool.VLAN:  # otherwise it passes the router
         has_snat = target.way_out in (WayOut.SNAT, WayOut.SNAT_RULE, WayOut.SOURCE_ROUTE)
         if has_snat and (case.request.size or target.host == Host.GATEWAY):
             return RECIRCULATION

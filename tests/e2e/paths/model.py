@@ -149,6 +149,8 @@ def source_seen_by_pod(site: Site, server: Server, way: WayIn, peer: Peer, clien
         return own if peer in NODES and place not in CUSTOM_VPCS else nobody
     if way == WayIn.SWITCH_LB:
         return nobody
+    if server.subnet.announced and peer in HOSTS:
+        return own if server.target.way_in not in FLOATING else nobody
     if place in CUSTOM_VPCS:
         return own if peer == Peer.PEERED_POD or (peer == Peer.OWN_NODE and way == WayIn.ADDRESS) else nobody
     return own if peer in NODES or place in ON_VLANS else nobody
@@ -180,7 +182,7 @@ def sources_seen_outside(site: Site, server: Server, family: str) -> set[str]:
         return {server.front[family]}  # it stands for the Pod in both directions, on the way that the Pod's connections take
     if server.outside:
         return {server.outside[family]}
-    if target.place in ON_VLANS:
+    if target.place in ON_VLANS or server.subnet.announced:
         return {server.pod.addresses[family]}
     nodes = site.network.gateway_nodes(target) if target.way_out in BY_GATEWAY_NODES else [server.pod.node]
     return {site.node(node).addresses[family] for node in nodes}

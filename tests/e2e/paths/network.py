@@ -6,11 +6,14 @@ from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from itertools import count
 
+from ovnloom.sdk.bgp import LEARN_ROUTES, POOL_PROVIDER, ROUTED_THROUGH
+from ovnloom.sdk.names import EXTERNAL_SUBNET
 from tests.e2e.cluster import SYSTEM, Json, namespace_spec, pod_spec, subnet_spec
 from tests.e2e.interfaces import definition
 from tests.e2e.paths.table import (
     BY_GATEWAY_NODES,
     BY_NAT_GATEWAY,
+    BY_ROUTER,
     CUSTOM_VPCS,
     EXTERNAL,
     ON_VLANS,
@@ -19,6 +22,7 @@ from tests.e2e.paths.table import (
     Mtu,
     Place,
     Policy,
+    Pool,
     Target,
     WayIn,
     WayOut,
@@ -31,6 +35,7 @@ PORT, CLOSED_PORT, FRONT_PORT = 8080, 8079, 80  # policies keep everybody from t
 LAST_PORT = PORT + len(WayIn)
 SMALLER_MTU = 1300
 FAR_VLAN, FIRST_POD_VLAN = 30, 31  # the first has no Subnet: its host is behind the router
+ROUTED_BLOCK = 200  # numbered like a VLAN, so that nodes send it to the router
 OVERLAY = {"4": "10.230.0.0/16", "6": "fd00:230::/32"}  # around all Subnets without a VLAN
 PROTOCOLS = ("TCP", "UDP")
 TRANSLATED_CLIENTS = [
@@ -64,6 +69,7 @@ class Subnet:
     name: str
     prefixes: Addresses
     vlan: int = 0
+    announced: bool = False
     numbers: Iterator[int] = field(default_factory=lambda: iter(range(40, 250)))  # lower ones are left to the allocator
 
     def at(self, number: int) -> Addresses:
@@ -140,6 +146,7 @@ class Network:
         self.vpcs: dict[str, Vpc] = {}
         self._numbers, self._vlans, self._node_ports = count(1), count(FIRST_POD_VLAN), count(31000)
         self.external, self.second_external = self._external("external", 20), self._external("paths-second", 10)
+        self.pool = self._routed_pool()
         self._balanced = self._overlay_block("")  # addresses of SwitchLBRules, outside all Subnets
         self.default_vpc = self._vpc(DEFAULT_VPC, enableExternal=True, extraExternalSubnets=[self.second_external.name])
         self.hub = self._vpc(HUB)
@@ -179,10 +186,19 @@ class Network:
         self._add_subnet(subnet)["metadata"]["annotations"] = {"ovnloom.io/namespaces": NAMESPACE}
         return subnet
 
-    def _vpc(self, name: str, **spec: object) -> Vpc:
+    def _routed_pool(self) -> Subnet:
+        pool = replace(self.vlan_block("paths-routed", ROUTED_BLOCK), vlan=0, announced=True)
+        notes = {"ovnloom.io/namespaces": NAMESPACE, ROUTED_THROUGH: self.external.name}
+        self._add_subnet(pool, provider=POOL_PROVIDER)["metadata"]["annotations"] = notes
+        return pool
+
+    def _pool_of(self, target: Target) -> Subnet:
+        return self.pool if target.pool == Pool.ROUTED else self.external
+
+    def _vpc(self, name: str, notes: Json | None = None, **spec: object) -> Vpc:
         vpc = self.vpcs[name] = Vpc(name, {"staticRoutes": [], "vpcPeerings": [], **spec}, self._overlay_block(f"{name}-home"), {})
         if name != DEFAULT_VPC:
-            self.base.append(custom("Vpc", name) | {"spec": vpc.spec})
+            self.base.append(custom("Vpc", name) | {"metadata": {"name": name, "annotations": notes}, "spec": vpc.spec})
         self._add_subnet(vpc.home, vpc=name, natOutgoing=name == DEFAULT_VPC)
         for node in self.nodes[:1] if name == HUB else self.nodes:
             vpc.clients[node] = Pod(f"{name}-{node}", node, vpc.home.take())
@@ -197,8 +213,9 @@ class Network:
         name = f"paths-{target.place.name}-{routing.name}".lower().replace("_", "-")
         if name not in self.vpcs:
             second = routing == WayOut.SECOND_EXTERNAL
-            vpc = self._vpc(name, enableExternal=True, extraExternalSubnets=[self.second_external.name] if second else [])
-            if routing != WayOut.SOURCE_ROUTE:
+            by_bgp = {ROUTED_THROUGH: self.external.name, LEARN_ROUTES: "0.0.0.0/0,::/0"} if routing == WayOut.BGP else None
+            vpc = self._vpc(name, by_bgp, enableExternal=True, extraExternalSubnets=[self.second_external.name] if second else [])
+            if routing not in (WayOut.SOURCE_ROUTE, WayOut.BGP):
                 next_hop = (self.second_external if second else vpc.home if routing == WayOut.NAT_GATEWAY else self.external).at(254)
                 self._route(vpc, self._own("0.0.0.0/0", "::/0"), next_hop)
             if target.place == Place.PEERED:
@@ -243,7 +260,9 @@ class Network:
         if target.way_out == WayOut.SOURCE_ROUTE:  # a longer prefix would hide the routes to the Vpc's other Subnets
             sources = {family: block.replace("/24", "/25").replace("/64", "/65") for family, block in subnet.blocks.items()}
             self._route(vpc, subnet.blocks if smaller else sources, self.external.at(254), "policySrc")
-        self._add_subnet(subnet, **spec)
+        manifest = self._add_subnet(subnet, **spec)
+        if target.way_out == WayOut.BGP:
+            subnet.announced, manifest["metadata"]["annotations"] = True, {f"{NOTE}bgp": "true"}
         return subnet
 
     def gateway_nodes(self, target: Target) -> list[str]:
@@ -274,8 +293,9 @@ class Network:
         server = replace(self._pod_like(kind_of_pod(target)), target=target)
         name, vpc, subnet, notes = server.name, server.vpc, server.subnet, server.manifest["metadata"]["annotations"]
         if target.way_in in EXTERNAL:
-            server.front = self.external.take()
-            self.rules.append(self._eip(f"{name}-in", server.front, vpc, of_gateway=target.way_in in BY_NAT_GATEWAY))
+            pool = self._pool_of(target) if target.way_in in BY_ROUTER else self.external
+            server.front = pool.take()
+            self.rules.append(self._eip(f"{name}-in", server.front, vpc, of_gateway=target.way_in in BY_NAT_GATEWAY, subnet=pool))
             if target.way_in == WayIn.LOAD_BALANCER:
                 self.rules.pop()  # the Service names its address itself
         if target.way_in in WHOLE_ADDRESS:
@@ -331,7 +351,7 @@ class Network:
                 server.outside = {family: self.external.take()[family]}
                 metadata["annotations"][NOTE + way_out.name.lower()] = both(server.outside)
             case WayOut.SNAT_RULE | WayOut.SOURCE_ROUTE | WayOut.SECOND_EXTERNAL:
-                subnet = self.second_external if way_out == WayOut.SECOND_EXTERNAL else self.external
+                subnet = self.second_external if way_out == WayOut.SECOND_EXTERNAL else self._pool_of(server.target)
                 server.outside = subnet.take()
                 return [
                     self._eip(name, server.outside, vpc, subnet=subnet),
@@ -388,6 +408,8 @@ class Network:
             case WayIn.LOAD_BALANCER:
                 service |= {"type": "LoadBalancer", "loadBalancerClass": "ovnloom.io/ovn", "allocateLoadBalancerNodePorts": False}
                 metadata["annotations"] = {"ovnloom.io/load-balancer-ips": both(server.front)}
+                if server.target.pool == Pool.ROUTED:
+                    metadata["annotations"][EXTERNAL_SUBNET] = self.pool.name
         return [{"apiVersion": "v1", "kind": "Service", "metadata": metadata, "spec": service}]
 
     # policies

@@ -18,6 +18,7 @@ from ovnloom.sandbox.ready import TooLate
 from ovnloom.sdk.names import CONFIGURED_BY
 from tests.e2e.cluster import SYSTEM, Cluster, Json, pod_of
 from tests.e2e.interfaces import hot_plug
+from tests.e2e.neighbor import data_centre_router
 from tests.e2e.paths.network import (
     CLOSED_PORT,
     DEFAULT_VPC,
@@ -34,6 +35,7 @@ from tests.e2e.paths.network import (
 )
 from tests.e2e.paths.probes import DATA_CENTRE, End, Probes
 from tests.e2e.paths.table import BY_NODE, Host, Place, Policy, WayIn, WayOut
+from tests.functional.speaker.routers import Bird
 
 PODS_CPU_WEIGHT = "/sys/fs/cgroup/kubepods.slice/cpu.weight"
 WITHOUT_READY = ("Namespace", "NetworkAttachmentDefinition", "Vlan", "Service")
@@ -62,6 +64,7 @@ class Site:
         self._join: dict[str, list[str]] = {}
         self._warnings: dict[str, str] = {}
         self.probes: Probes
+        self._router: Bird
 
     # who takes part
 
@@ -115,6 +118,7 @@ class Site:
                 undo.callback(wires.ip, cluster.plan.space("out"), f"route del {OVERLAY[family]}")
             undo.callback(cluster.kubectl, "label", "node", gateway, f"{NOTE}external-gw-")
             cluster.kubectl("label", "node", gateway, f"{NOTE}external-gw=true")
+            self._router = undo.enter_context(data_centre_router(cluster, network.nodes[:1]))
             undo.callback(self._remove_objects, len(cluster.api.created))
             cluster.create(*network.base)
             external = {key: network.default_vpc.spec[key] for key in ("enableExternal", "extraExternalSubnets")}
@@ -143,11 +147,14 @@ class Site:
         all_at_once(self.cluster.create, objects)
 
     def settle(self) -> None:
+        """Also waits until the router has exactly the routes that the controller has announced."""
         self.cluster.settle(NAMESPACE)
+        announced = {block for route in self.cluster.all("bgp-routes") for block in route["spec"]["prefixes"].split(",")}
+        self._router.until(lambda routes: routes.keys() == announced, f"routes to {sorted(announced)}")
 
     def leaks(self) -> list[str]:
         """Returns the inner addresses that hosts on the external VLANs have heard since the last call."""
-        overlay = [subnet for subnet in self.network.subnets.values() if not subnet.vlan]
+        overlay = [subnet for subnet in self.network.subnets.values() if not subnet.vlan and not subnet.announced]
         inner = tuple(chain.from_iterable(subnet.prefixes.values() for subnet in overlay))
         return sorted(source for source in self.probes.heard() if source.startswith(inner))
 

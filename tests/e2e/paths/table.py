@@ -51,6 +51,14 @@ class WayOut(StrEnum):
     EGRESS_GATEWAY = "egress gateway"
     SOURCE_ROUTE = "source route"
     SECOND_EXTERNAL = "second external Subnet"
+    BGP = "announced Subnet and learned route"
+
+
+class Pool(StrEnum):
+    """Where the addresses of the rules on its router come from."""
+
+    VLAN = "addresses of the VLAN"
+    ROUTED = "addresses of a routed pool"
 
 
 class Policy(StrEnum):
@@ -81,6 +89,7 @@ class Target(NamedTuple):
     policy: Policy
     mtu: Mtu
     host: Host
+    pool: Pool = Pool.VLAN
 
 
 CUSTOM_VPCS, ON_VLANS = {Place.OWN, Place.PEERED}, {Place.VLAN, Place.U2O}
@@ -95,8 +104,8 @@ BY_GATEWAY_NODES = {WayOut.CENTRALIZED, WayOut.ECMP}
 _ANY_VPC = {WayOut.SNAT_RULE, WayOut.NAT_GATEWAY, WayOut.EGRESS_GATEWAY, WayOut.SECOND_EXTERNAL}
 WAYS_OUT = {
     Place.DEFAULT: _ANY_VPC | {WayOut.DISTRIBUTED, WayOut.CENTRALIZED, WayOut.ECMP, WayOut.EIP, WayOut.SNAT},
-    Place.OWN: _ANY_VPC | {WayOut.SOURCE_ROUTE},
-    Place.PEERED: _ANY_VPC | {WayOut.SOURCE_ROUTE},
+    Place.OWN: _ANY_VPC | {WayOut.SOURCE_ROUTE, WayOut.BGP},
+    Place.PEERED: _ANY_VPC | {WayOut.SOURCE_ROUTE, WayOut.BGP},
     Place.VLAN: {WayOut.PHYSICAL},  # no router of OVN is on its way
     Place.U2O: {WayOut.PHYSICAL, WayOut.EIP, WayOut.SNAT, WayOut.SNAT_RULE, WayOut.EGRESS_GATEWAY},
     Place.SECOND: {WayOut.DISTRIBUTED, WayOut.CENTRALIZED, WayOut.SNAT_RULE},  # annotations and selectors mean eth0
@@ -112,13 +121,19 @@ WAYS_IN = {
 
 
 def all_targets() -> Iterator[Target]:
-    for target in map(Target._make, product(Place, WayIn, WayOut, Policy, Mtu, Host)):
+    for target in map(Target._make, product(Place, WayIn, WayOut, Policy, Mtu, Host, Pool)):
         two_floating_addresses = target.way_in in FLOATING and target.way_out == WayOut.EIP  # the wish contradicts itself
         two_mtus_on_a_link = target.place in ON_VLANS and target.mtu == Mtu.SMALLER  # so does this
-        if two_floating_addresses or two_mtus_on_a_link:
+        if two_floating_addresses or two_mtus_on_a_link or (target.pool == Pool.ROUTED and not _can_use_routed_pool(target)):
             continue
         if target.way_in in WAYS_IN[target.place] and target.way_out in WAYS_OUT[target.place]:
             yield target
+
+
+def _can_use_routed_pool(target: Target) -> bool:
+    if target.way_in == WayIn.DISTRIBUTED_FIP:  # it would be centralized
+        return False
+    return target.way_in in BY_ROUTER or target.way_out in (WayOut.SNAT_RULE, WayOut.SOURCE_ROUTE)
 
 
 def meetings(target: Target, strength: int) -> set[tuple[object, ...]]:

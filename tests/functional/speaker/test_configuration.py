@@ -13,7 +13,7 @@ import pytest
 from annotated_types import Ge, Le
 from hypothesis import HealthCheck, assume, given, settings
 from hypothesis import strategies as st
-from pydantic import IPvAnyAddress
+from pydantic import IPvAnyAddress, IPvAnyNetwork
 from pydantic.fields import FieldInfo
 
 from ovnloom.core.base.errors import ConfigError
@@ -37,6 +37,7 @@ SAMPLES: dict[object, list[Any]] = {
     IPv4Address: V4,
     IPv6Address: V6,
     IPvAnyAddress: V4 + V6,
+    IPvAnyNetwork: ["10.50.0.0/16", "0.0.0.0/0", "198.51.100.7/32", "fd50::/16", "::/0"],
     dict[str, str]: [{}, {"rack": "a"}],
 }
 """What a setting of a type may say, or one of a certain name. A new setting is tried by its type."""
@@ -101,7 +102,8 @@ def configuration(config: SpeakerConfig, folder: Path) -> str:
         made.stop()
 
     asyncio.run(chosen())
-    return bird.configuration(config, bird_options, made.current(), {4: ["10.16.0.7/32"], 6: ["fd00:10:16::/112"]})
+    routes = {4: ["10.16.0.7/32", "203.0.113.7/32 via 10.5.204.2"], 6: ["fd00:10:16::/112", "fd00:66::/64 via fd00:204::2"]}
+    return bird.configuration(config, bird_options, made.current(), routes)
 
 
 @settings(max_examples=150, derandomize=True, suppress_health_check=[HealthCheck.function_scoped_fixture, HealthCheck.filter_too_much])

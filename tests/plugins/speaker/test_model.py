@@ -339,9 +339,9 @@ def test_eips_of_one_gateway() -> None:
 @pytest.mark.parametrize(
     ("settings", "kinds"),
     [
-        ({}, ["subnets", "namespaces", "ips", "pods"]),
-        ({"announceClusterIp": True}, ["subnets", "namespaces", "ips", "pods", "services"]),
-        ({"nodeRouteEipMode": True}, ["subnets", "namespaces", "ips", "pods", "iptables-eips"]),
+        ({}, ["subnets", "namespaces", "ips", "pods", "bgp-routes"]),
+        ({"announceClusterIp": True}, ["subnets", "namespaces", "ips", "pods", "bgp-routes", "services"]),
+        ({"nodeRouteEipMode": True}, ["subnets", "namespaces", "ips", "pods", "bgp-routes", "iptables-eips"]),
         ({"natGwMode": True, "announceClusterIp": True}, ["iptables-eips"]),
     ],
 )
@@ -353,7 +353,7 @@ def test_only_what_is_needed_is_watched(settings: dict[str, Any], kinds: Iterabl
     ("said", "spec", "words"),
     [
         ("klaster", {}, "'klaster' means nothing, and nothing is announced"),
-        ("true", {"vpc": "green"}, "nodes have no way to pods of Vpc 'green'"),
+        ("true", {"vpc": "green"}, "Vpc 'green' is not admitted to BGP"),
         ("true", {"nat_outgoing": True}, "with natOutgoing, UDP by other nodes than the pod's gets no reply"),
         ("local", {"nat_outgoing": True}, ""),
         ("false", {"vpc": "green"}, ""),

@@ -1,0 +1,150 @@
+"""A user with the role ``edit`` follows docs/tenant-networks.md. Public addresses come from a routed pool."""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Iterator
+
+import pytest
+
+from ovnloom.plugins.selfservice.model import NETWORK, TENANT
+from ovnloom.sandbox.command import CommandFailed
+from ovnloom.sdk.bgp import POOL_PROVIDER, ROUTED_THROUGH
+from ovnloom.sdk.names import EXTERNAL_SUBNET, LOAD_BALANCER_CLASS
+from tests.conventions import repository
+from tests.e2e.cluster import AGNHOST, PORT, Cluster, Json, curl, pod_spec, subnet_spec, yaml_stream
+from tests.e2e.neighbor import data_centre_router
+from tests.e2e.paths.network import custom
+from tests.functional.speaker.routers import Bird
+from tests.thorough import on_demand
+
+SHOP, BANK, NAME = "e2e-self-shop", "e2e-self-bank", "e2e-self"
+GATEWAY_LABEL = "ovn.kubernetes.io/external-gw"
+MADE = "vpcs,subnets,ovn-eips,ovn-fips,ovn-snat-rules"
+[MANUAL] = repository.blocks(repository.text("docs/tenant-networks.md"), "yaml")
+
+
+def own(kind: str, name: str, **spec: object) -> Json:
+    return {"apiVersion": "ovnloom.io/v1", "kind": kind, "metadata": {"name": name}, "spec": spec}
+
+
+def of_administrator() -> list[Json]:
+    pool = subnet_spec(f"{NAME}-pool", "203.0.113.0/24", provider=POOL_PROVIDER)
+    pool["metadata"]["annotations"] = {ROUTED_THROUGH: NAME}
+    allowed = {"blocks": ["10.200.0.0/14"], "externalSubnet": f"{NAME}-pool", "namespaceSelector": {"matchLabels": {NAME: "true"}}}
+    return [
+        custom("ProviderNetwork", "net1", defaultInterface="eth2"),
+        custom("Vlan", NAME, id=20, provider="net1"),
+        subnet_spec(NAME, "172.28.20.0/24", vlan=NAME, gateway="172.28.20.254", excludeIps=["172.28.20.253"]),
+        pool,
+        own("TenantNetworkClass", NAME, **allowed),
+    ]
+
+
+def of_tenant(name: str) -> list[Json]:
+    role = {"apiGroup": "rbac.authorization.k8s.io", "kind": "ClusterRole", "name": "edit"}
+    binding = {"roleRef": role, "subjects": [{"kind": "User", "name": name}]}
+    quota = {"hard": {"count/tenantnetworks.ovnloom.io": "1", "count/publicaddresses.ovnloom.io": "1"}}
+    metadata = {"name": "tenant", "namespace": name}
+    return [
+        {"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": name, "labels": {NAME: "true"}}},
+        {"apiVersion": "rbac.authorization.k8s.io/v1", "kind": "RoleBinding", "metadata": metadata, **binding},
+        {"apiVersion": "v1", "kind": "ResourceQuota", "metadata": metadata, "spec": quota},
+    ]
+
+
+def as_tenant(cluster: Cluster, name: str, *words: str, stdin: str = "") -> str:
+    return cluster.kubectl(f"--as={name}", "-n", name, *words, stdin=stdin)
+
+
+def apply(cluster: Cluster, name: str, *objects: Json) -> None:
+    as_tenant(cluster, name, "apply", "-f", "-", stdin=yaml_stream(objects))
+
+
+def public_address(cluster: Cluster, tenant: str) -> str:
+    return str(cluster.get("publicaddress", "web", tenant)["status"]["addresses"])
+
+
+def settle(cluster: Cluster, router: Bird, *addresses: str) -> None:
+    cluster.settle(SHOP, BANK)
+    router.until(lambda routes: all(f"{address}/32" in routes for address in addresses), f"routes to {addresses}")
+
+
+@pytest.fixture(scope="module")
+def router(cluster: Cluster) -> Iterator[Bird]:
+    """Gives the router when both tenants have applied the manual's file. Afterwards nothing of theirs may be left."""
+    if "4" not in cluster.families:
+        pytest.skip("the manual's example has IPv4")
+    cluster.kubectl("label", "node", "node3", f"{GATEWAY_LABEL}=true")
+    try:
+        with data_centre_router(cluster, ["node1"]) as bird:
+            cluster.create(*of_administrator(), *of_tenant(SHOP), *of_tenant(BANK))
+            for tenant in (SHOP, BANK):
+                cluster.wait("jsonpath={.status.used.count/publicaddresses\\.ovnloom\\.io}=0", "resourcequota/tenant", namespace=tenant)
+                as_tenant(cluster, tenant, "apply", "-f", "-", stdin=MANUAL)
+            for tenant in (SHOP, BANK):
+                cluster.wait("condition=Ready", "tenantnetwork/main", "pod/web", "publicaddress/web", namespace=tenant)
+            yield bird
+            cluster.delete("namespace", SHOP, BANK)
+            assert not cluster.all(MADE, "", "-l", TENANT)
+            bird.until(lambda routes: not routes, "end of the routes")
+    finally:
+        cluster.delete("namespace", SHOP, BANK)
+        cluster.kubectl("delete", "--ignore-not-found", "-f", "-", stdin=yaml_stream(of_administrator()))
+        cluster.kubectl("label", "node", "node3", f"{GATEWAY_LABEL}-")
+
+
+def test_two_tenants_with_one_block_are_served_apart(cluster: Cluster, router: Bird) -> None:
+    web = cluster.pod(SHOP, "web")
+    apply(cluster, BANK, pod_spec(BANK, "db", node="node2", image=AGNHOST, notes={NETWORK: "main"}))
+    db = cluster.pod(BANK, "db")  # so its probe works
+    address, egress = public_address(cluster, SHOP), cluster.get("tenantnetwork", "main", BANK)["status"]["egressAddresses"]
+    settle(cluster, router, address, egress)
+    assert cluster.source("vlan10", address) == "172.28.10.253"
+    assert cluster.source(db, address) == egress
+    cluster.pings(db, "172.28.10.253")
+    assert cluster.dig(db, "kubernetes.default.svc.cluster.local")
+    assert cluster.is_blocked(web, curl(db.addresses["4"], PORT, seconds=2)) or web.addresses == db.addresses
+
+    with pytest.raises(CommandFailed, match="exceeded quota"):
+        apply(cluster, BANK, own("PublicAddress", "db", network="main", pod="db"))
+    with pytest.raises(CommandFailed, match="Forbidden"):
+        as_tenant(cluster, BANK, "get", "vpcs")
+
+
+@on_demand
+def test_a_load_balancer_has_an_address_of_the_pool(cluster: Cluster, router: Bird) -> None:
+    def ingress() -> list[Json]:
+        return list(cluster.get("service", "web", SHOP)["status"]["loadBalancer"].get("ingress", ()))
+
+    spec = {"type": "LoadBalancer", "loadBalancerClass": LOAD_BALANCER_CLASS, "selector": {"pod": "replica"}, "ports": [{"port": PORT}]}
+    metadata = {"name": "web", "annotations": {EXTERNAL_SUBNET: f"{NAME}-pool"}}
+    replica = pod_spec(SHOP, "replica", image=AGNHOST, notes={NETWORK: "main"})
+    apply(cluster, SHOP, replica, {"apiVersion": "v1", "kind": "Service", "metadata": metadata, "spec": spec})
+    cluster.pod(SHOP, "replica")
+    cluster.eventually(lambda: bool(ingress()), "an address of the Service")
+    settle(cluster, router, ingress()[0]["ip"])
+    assert cluster.hostname("vlan10", ingress()[0]["ip"]) == "replica"
+
+
+@on_demand
+def test_networks_are_connected_while_both_ask(cluster: Cluster, router: Bird) -> None:
+    def set_peers(tenant: str, name: str, *peers: str) -> None:
+        as_tenant(cluster, tenant, "patch", "tenantnetwork", name, "--type=merge", "-p", json.dumps({"spec": {"peers": peers}}))
+        cluster.wait("condition=Ready", f"tenantnetwork/{name}", namespace=tenant)
+        cluster.settle()
+
+    cluster.delete("resourcequota", "tenant", namespace=BANK)
+    apply(cluster, BANK, pod_spec(BANK, "vault", image=AGNHOST, notes={NETWORK: "second"}))
+    assert "there is no TenantNetwork 'second'" in cluster.warning(BANK, "vault", "SubnetNotFound")
+    apply(cluster, BANK, own("TenantNetwork", "second", cidrBlock="10.201.0.0/24"))
+    web, vault = cluster.pod(SHOP, "web"), cluster.pod(BANK, "vault")
+    request = curl(vault.addresses["4"], PORT, seconds=2)
+
+    set_peers(SHOP, "main", f"{BANK}/second")
+    assert cluster.is_blocked(web, request)
+    set_peers(BANK, "second", f"{SHOP}/main")
+    assert cluster.source(web, vault.addresses["4"]) == web.addresses["4"]
+    assert cluster.source(vault, web.addresses["4"]) == vault.addresses["4"]
+    set_peers(BANK, "second")
+    assert cluster.is_blocked(web, request)
