@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from hashlib import sha256
 from typing import Any, NamedTuple
 
@@ -29,6 +29,7 @@ __all__ = [
     "external_subnets",
     "static_routes",
     "untracked_at_localnet",
+    "untracked_towards",
     "untranslated_note",
     "unused_link",
     "wanted_external_subnets",
@@ -126,11 +127,22 @@ def untracked_at_localnet(subnet: Subnet, mac: str, *, port: str = "") -> Iterat
 
     *port* is the router's switch port, if it is not one of OVN's: the switch would track what passes that, too.
     """
-    if subnet.spec.acls or subnet.spec.private:
-        return
-    name = subnet.metadata.name
     for direction, side, end in (("from-lport", "inport", "dst"), ("to-lport", "outport", "src")):
+        match = f'{side} == "{localnet_port(subnet.metadata.name)}" && eth.{end} == {mac}'
+        yield from _untracked(subnet, direction, f'({match}) || {side} == "{port}"' if port else match)
+
+
+def untracked_towards(subnet: Subnet, blocks: Iterable[net.Network]) -> Iterator[Row]:
+    """ACLs for *blocks* that the physical gateway of *subnet* routes back to a router on its switch.
+
+    That router reaches the Subnet's Pods directly, so the localnet port sees only their replies, and would drop them as invalid.
+    """
+    port = localnet_port(subnet.metadata.name)
+    for block in blocks:
+        yield from _untracked(subnet, "to-lport", f'outport == "{port}" && ip{block.version}.dst == {block}')
+
+
+def _untracked(subnet: Subnet, direction: str, match: str) -> Iterator[Row]:
+    if not subnet.spec.acls and not subnet.spec.private:
         columns: dict[str, Value] = {"direction": direction, "tier": _POLICY_TIER, "priority": _UNTRACKED, "action": "allow-stateless"}
-        match = f'{side} == "{localnet_port(name)}" && eth.{end} == {mac}'
-        match = f'({match}) || {side} == "{port}"' if port else match
-        yield Row("ACL", {**columns, "match": match}, RowKey("Logical_Switch", name).column("acls"))
+        yield Row("ACL", {**columns, "match": match}, RowKey("Logical_Switch", subnet.metadata.name).column("acls"))

@@ -105,7 +105,8 @@ def _hidden_address(fip: Translation, view: View, cluster: ClusterConfig) -> Ite
         return
     announced = any(one.metadata.annotations.get(BGP, "") not in ("", "false") for one in (subnet, pod) if one)
     routed = subnet.reached_by_nodes(cluster.router) and (announced or not subnet.spec.nat_outgoing)
-    if routed or routes_without_snat(fip.vpc, subnet, view, cluster):
+    routed_by_bgp = fip.vpc != cluster.router and subnet.metadata.annotations.get(BGP, "") not in ("", "false")
+    if routed or routed_by_bgp or routes_without_snat(fip.vpc, subnet, view, cluster):
         yield "external hosts may get no reply at the target's own address, because this rule translates it; let them use the OvnEip"
 
 

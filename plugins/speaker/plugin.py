@@ -1,4 +1,4 @@
-"""``kube-ovn-speaker``: routers learn where pods and the addresses of Vpcs are. It renders no rows; the program is in ``commands.py``."""
+"""``kube-ovn-speaker``: routers learn where pods and the addresses of Vpcs are. The program is in ``commands.py``."""
 
 from __future__ import annotations
 
@@ -173,7 +173,9 @@ class SpeakerPlugin(Plugin):
             view.warn(f"annotation {BGP}: {reason}", vpcs.NOT_ANNOUNCED)
             return ()
         if (is_in_vpc or bgp.is_routed_pool(subnet)) and (reason := vpcs.why_no_speaker(subnet, self.config, view)):
-            view.warn(reason, vpcs.NOT_ANNOUNCED)
+            view.warn(Problem(reason, Level.WAITING))  # no Event: nodes are often labelled last
+        if bgp.is_routed_pool(subnet):
+            return vpcs.pool_rows(subnet, view)
         return vpcs.subnet_routes(subnet, view) if is_in_vpc else ()
 
     def _subnets(self, pod: Pod, view: View) -> list[str]:

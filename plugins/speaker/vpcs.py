@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from dataclasses import replace
 
 from ovnloom.plugins.speaker.model import ANNOUNCEMENT_MODES
@@ -13,9 +13,12 @@ from ovnloom.sdk import (
     VPCS,
     ClusterConfig,
     ConditionedNode,
+    Contribution,
     Key,
+    Level,
     ManagedObject,
     NotYet,
+    Problem,
     Subnet,
     View,
     Vpc,
@@ -27,7 +30,7 @@ from ovnloom.sdk import (
 )
 from ovnloom.sdk.bgp import BGP_ROUTES, BGP_SPEAKERS, LEARN_ROUTES, POOL_PROVIDER, ROUTED_THROUGH
 from ovnloom.sdk.names import APPLIED_CIDR, BGP, OWNER_UID, in_ovn
-from ovnloom.sdk.routes import ROUTED_VPCS, static_routes, wanted_external_subnets
+from ovnloom.sdk.routes import ROUTED_VPCS, static_routes, untracked_towards, wanted_external_subnets
 from ovnloom.sdk.service_ranges import service_ranges
 
 NOT_ANNOUNCED = "NotAnnounced"  # the reason of Events
@@ -124,11 +127,19 @@ def why_not_announced(subnet: Subnet, view: View, cluster: ClusterConfig) -> str
     return ""
 
 
-def subnet_routes(subnet: Subnet, view: View) -> Iterator[ManagedObject]:
-    """Yields the BgpRoute of a Subnet for which ``why_not_announced`` has no reason."""
+def pool_rows(pool: Subnet, view: View) -> Iterator[Contribution]:
+    """Yields what the switch of its external Subnet needs for a routed pool."""
+    if external := view.applied_subnet(pool.metadata.annotations.get(ROUTED_THROUGH, "").strip()):
+        yield from _rows_for_replies(external, pool.blocks, view)
+
+
+def subnet_routes(subnet: Subnet, view: View) -> Iterator[Contribution]:
+    """Yields the BgpRoute and the rows of a Subnet for which ``why_not_announced`` has no reason."""
     external, applied = _admitted_through(subnet, view), view.applied_subnet(subnet.metadata.name)
     blocks = _returning_blocks(applied, external, view) if applied else []
-    return bgp.announce(key_of(SUBNETS, subnet), map(str, blocks), subnet.spec.vpc, external, view)
+    yield from bgp.announce(key_of(SUBNETS, subnet), map(str, blocks), subnet.spec.vpc, external, view)
+    if switch := view.applied_subnet(external):
+        yield from _rows_for_replies(switch, blocks, view)
 
 
 def why_no_speaker(subnet: Subnet, config: SpeakerConfig, view: View) -> str:
@@ -147,6 +158,13 @@ def speaker_of(node: ConditionedNode) -> Iterator[ManagedObject]:
         metadata = {"name": node.metadata.name, "annotations": {OWNER_UID: node.metadata.uid}}
         manifest = {"apiVersion": BGP_SPEAKERS.api_version, "kind": BGP_SPEAKERS.kind, "metadata": metadata}
         yield ManagedObject(Key(BGP_SPEAKERS.resource, "", node.metadata.name), manifest)
+
+
+def _rows_for_replies(external: Subnet, blocks: Sequence[net.Network], view: View) -> Iterator[Contribution]:
+    if blocks and (external.spec.acls or external.spec.private):
+        message = f"Pods in Subnet {external.metadata.name}, which has acls or is private, may not get their replies to these addresses"
+        view.warn(Problem(f"{message}; move those Pods to another VLAN", Level.WAITING))
+    return untracked_towards(external, blocks)
 
 
 def _admitted_through(subnet: Subnet, view: View) -> str:

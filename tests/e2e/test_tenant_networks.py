@@ -136,7 +136,7 @@ def test_networks_are_connected_while_both_ask(cluster: Cluster, router: Bird) -
 
     cluster.delete("resourcequota", "tenant", namespace=BANK)
     apply(cluster, BANK, pod_spec(BANK, "vault", image=AGNHOST, notes={NETWORK: "second"}))
-    assert "there is no TenantNetwork 'second'" in cluster.warning(BANK, "vault", "SubnetNotFound")
+    assert "there is no TenantNetwork 'second'" in cluster.warning(BANK, "vault", "AcquireAddressFailed")
     apply(cluster, BANK, own("TenantNetwork", "second", cidrBlock="10.201.0.0/24"))
     web, vault = cluster.pod(SHOP, "web"), cluster.pod(BANK, "vault")
     request = curl(vault.addresses["4"], PORT, seconds=2)

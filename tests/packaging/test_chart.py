@@ -412,11 +412,10 @@ def test_crds_are_kube_ovns_and_are_kept(manifests: list[Manifest], plural: str)
 
 
 def test_all_kinds_of_kube_ovn_are_known(manifests: list[Manifest]) -> None:
-    crds = {m["spec"]["names"]["kind"]: m["spec"]["names"] for m in manifests if m["kind"] == "CustomResourceDefinition"}
-    assert len(crds.keys() - {"PodConfig"}) == 25 and (crds["VpcDns"]["singular"], crds["IptablesEIP"]["shortNames"]) == (
-        "vpc-dns",
-        ["eip"],
-    )
+    specs = [m["spec"] for m in manifests if m["kind"] == "CustomResourceDefinition"]
+    crds = {spec["names"]["kind"]: spec["names"] for spec in specs if spec["group"] == "kubeovn.io"}
+    assert len(crds) == 25
+    assert (crds["VpcDns"]["singular"], crds["IptablesEIP"]["shortNames"]) == ("vpc-dns", ["eip"])
 
 
 def test_a_field_that_the_code_reads_is_in_the_schema(manifests: list[Manifest]) -> None:
@@ -435,7 +434,7 @@ def test_counters_are_numbers(manifests: list[Manifest]) -> None:
 def test_values_are_documented_by_the_schema(manifests: list[Manifest]) -> None:
     """Every default of values.yaml passes the schema, or no chart would render; and the capitals are Kube-OVN's or ours on purpose."""
     values = yaml.safe_load((Path(__file__).resolve().parents[2] / "deploy/chart/values.yaml").read_text())
-    ours = {"MTU", "DATAPATH_TYPE", "ELECTION_TIMER", "OVN_SB_PROBE_INTERVAL", "CLUSTER_NAME"}
+    ours = {"MTU", "DATAPATH_TYPE", "ELECTION_TIMER", "OVN_SB_PROBE_INTERVAL", "CLUSTER_NAME", "OVN_MONITOR_ALL"}
     reference = {
         "NET_STACK", "ENABLE_SSL", "IFACE", "TUNNEL_TYPE", "PROBE_INTERVAL", "OVN_NORTHD_PROBE_INTERVAL", "OVN_NORTHD_N_THREADS",
         "OVN_REMOTE_PROBE_INTERVAL", "OVN_REMOTE_OPENFLOW_INTERVAL", "EXCLUDE_IPS", "DEFAULT_SUBNET", "DEFAULT_VPC", "NODE_SUBNET",

@@ -8,7 +8,7 @@ import pytest
 
 from tests.packaging.chart import Manifest, find, render
 
-KINDS = {"pods", "namespaces", "subnets", "ips"}
+KINDS = {"bgp-routes", "pods", "namespaces", "subnets", "ips"}
 BASE = {"clusterAs": 65000, "neighborAs": 65001, "neighborAddress": ["192.0.2.1"]}
 
 

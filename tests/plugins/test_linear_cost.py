@@ -451,4 +451,5 @@ def test_the_last_policy_for_a_pod_costs_as_much_as_the_first(monkeypatch: pytes
 
 def test_every_limit_is_tried() -> None:
     limits = all_limits(load(CONTROLLER, Config()))
-    assert {f"{one.kind} {one.field} {one.what}" for one in limits if one.most > HARMLESS} == LIMITED.keys()
+    of_one_object = [one for one in limits if one.field != "spec.enableExternal"]  # that counts Vpcs: see vpc/test_crowds.py
+    assert {f"{one.kind} {one.field} {one.what}" for one in of_one_object if one.most > HARMLESS} == LIMITED.keys()

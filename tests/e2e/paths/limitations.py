@@ -8,7 +8,19 @@ from tests.e2e.paths.case import HOSTS, LARGE, NODES, PODS_OF_ITS_VPC, PODS_OF_O
 from tests.e2e.paths.network import Server
 from tests.e2e.paths.probes import Outcome
 from tests.e2e.paths.site import Site
-from tests.e2e.paths.table import BY_NAT_GATEWAY, BY_ROUTER, CUSTOM_VPCS, EXTERNAL, FLOATING, Host, Mtu, Pool, WayIn, WayOut
+from tests.e2e.paths.table import (
+    BY_NAT_GATEWAY,
+    BY_ROUTER,
+    CUSTOM_VPCS,
+    EXTERNAL,
+    FLOATING,
+    WITHOUT_SNAT_TO_GATEWAYS,
+    Host,
+    Mtu,
+    Pool,
+    WayIn,
+    WayOut,
+)
 
 ROUTED_UDP = Limitation("routed-udp", request_arrives=True)
 NODE_TO_ROUTER_LB = Limitation("node-to-router-lb", request_arrives=True, warning="nodes get no reply")
@@ -38,7 +50,7 @@ def limitation_of(site: Site, case: Case) -> Limitation | None:
         return ROUTED_UDP
     if peer in NODES and way == WayIn.ROUTER_LB and not in_custom_vpc:
         return NODE_TO_ROUTER_LB
-    if peer == Peer.ITSELF and way in BY_NAT_GATEWAY and in_custom_vpc and target.way_out == WayOut.SECOND_EXTERNAL:
+    if peer == Peer.ITSELF and way in BY_NAT_GATEWAY and in_custom_vpc and target.way_out in WITHOUT_SNAT_TO_GATEWAYS:
         return UNTRANSLATED_HAIRPIN if case.request.family == "6" else NAT_GATEWAY_HAIRPIN
     if case.request.size == LARGE[Mtu.USUAL] and _loses_large_replies(site, case):
         return SNAT_LARGE_REPLY

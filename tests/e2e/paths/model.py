@@ -19,6 +19,7 @@ from tests.e2e.paths.table import (
     FLOATING,
     ON_VLANS,
     WHOLE_ADDRESS,
+    WITHOUT_SNAT_TO_GATEWAYS,
     Host,
     Place,
     Policy,
@@ -161,7 +162,7 @@ def source_seen_by_itself(site: Site, server: Server, way: WayIn) -> set[str]:
         return set()
     if way in BY_NODE:
         return {*HAIRPIN, *site.node_addresses(server.pod.node), *site.node_addresses(site.front_node(server))}
-    if way in BY_NAT_GATEWAY and server.target.place in CUSTOM_VPCS and server.target.way_out == WayOut.SECOND_EXTERNAL:
+    if way in BY_NAT_GATEWAY and server.target.place in CUSTOM_VPCS and server.target.way_out in WITHOUT_SNAT_TO_GATEWAYS:
         return set(server.pod.addresses.values())  # the limitation fip-client-without-snat
     if way in BY_NAT_GATEWAY:
         return {*server.front.values(), *(source for family in server.front for source in sources_seen_outside(site, server, family))}

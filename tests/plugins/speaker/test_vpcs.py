@@ -247,3 +247,18 @@ def test_an_annotation_without_effect_is_told(annotations: dict[str, str | None]
     cluster = network()
     cluster.apply(annotated(vpc("blue"), annotations))
     assert words in cluster.failures[-1].message
+
+
+def test_replies_of_pods_on_the_vlan_pass_untracked_or_the_pool_warns() -> None:
+    cluster = network()
+    acl = 'Logical_Switch/external|to-lport|2|900|outport == "localnet.external" && ip4.dst == 203.0.113.0/24'
+    assert acl in cluster.rows("ACL")
+    cluster.apply(manifest("Subnet", "external", private=True))
+    is_ready, message = ready(cluster, SUBNETS, "public")
+    assert acl not in cluster.rows("ACL") and is_ready and "may not get their replies" in message
+
+
+def test_an_ovnfip_warns_if_its_target_is_announced() -> None:
+    cluster = network()
+    cluster.apply(vpc("blue", admitted=True), inside("blue", announced=True), fip())
+    assert "no reply at the target's own address" in ready(cluster, OVN_FIPS, "web")[1]
