@@ -25,6 +25,7 @@ if TYPE_CHECKING:
 __all__ = [
     "BGP_ROUTES",
     "BGP_SPEAKERS",
+    "LEARNED_BY",
     "LEARN_ROUTES",
     "NO_GATEWAY",
     "POOL_PROVIDER",
@@ -44,6 +45,7 @@ __all__ = [
 POOL_PROVIDER = "routed.ovnloom"  # ``spec.provider`` of a routed pool
 ROUTED_THROUGH = "ovnloom.io/routed-through"  # on routed pools and Vpcs: the external Subnet that has the next hops
 LEARN_ROUTES = "ovnloom.io/learn-routes"  # on Vpcs: the blocks within which it takes routes from BGP
+LEARNED_BY = "ovnloom-learned-by"  # in ``external_ids`` of a learned route: the protocol
 NO_GATEWAY = "ovnloom-no-gateway"  # in ``external_ids`` of an external port while none of its gateway nodes works
 
 

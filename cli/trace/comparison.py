@@ -206,7 +206,7 @@ class Tracer:
         given = {answer.probe: answer for answer in flows.answers(text)}
         heard = [given[str(probe)] for probe in probes if str(probe) in given]
         if not probes:
-            comparison.notes.append("no node can be asked: the sender's is not known, or sends nothing")
+            comparison.notes.append("the nodes' flows were not checked, because the packet does not start on a known node")
         elif len(heard) < len(probes):
             comparison.notes.append("not every node has answered, or the network has changed meanwhile: trace again")
         chosen = probes

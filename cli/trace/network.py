@@ -20,6 +20,7 @@ from ovnloom.core.desired.values import Row
 from ovnloom.core.kube.cluster import CLUSTER_KEY
 from ovnloom.core.kube.resource import Key
 from ovnloom.core.ovn.keys import Atom, RowKey, Value
+from ovnloom.sdk.bgp import LEARNED_BY
 from ovnloom.sdk.internal.match import Names
 from ovnloom.sdk.names import REMOTE_PORT
 
@@ -496,7 +497,10 @@ class LogicalNetwork:
                 columns = row.columns
                 prefix, hop = str(columns.get("ip_prefix", "")), str(columns.get("nexthop", ""))
                 source = columns.get("policy") == "src-ip"
-                cause = _cause(key, contributor, detail=f"{'from' if source else 'to'} {prefix} by {hop}")
+                detail, ids = f"{'from' if source else 'to'} {prefix} by {hop}", columns.get("external_ids")
+                if isinstance(ids, Mapping) and LEARNED_BY in ids:
+                    detail += f", learned by {ids[LEARNED_BY]}"
+                cause = _cause(key, contributor, detail=detail)
                 output = _text(columns.get("output_port"))
                 to = net.address(hop) if net.is_address(hop) else None
                 router.routes.append(Route(read_block(prefix), source, str(columns.get("route_table", MAIN)), to, output, cause))

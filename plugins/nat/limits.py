@@ -23,7 +23,7 @@ from ovnloom.plugins.nat.rules import (
     RouterLBRule,
     kind_and_name,
 )
-from ovnloom.sdk import NODES, PODS, SUBNETS, ClusterConfig, Pod, RowKey, Subnet, View, net
+from ovnloom.sdk import IPS, NODES, PODS, SUBNETS, ClusterConfig, Pod, RowKey, Subnet, View, net
 from ovnloom.sdk.forwarded import (
     Forwarded,
     Rival,
@@ -214,6 +214,11 @@ def _hosts_beside_targets(translation: Translation, view: View) -> Iterator[str]
         yield f"hosts in Subnet {name} get no reply from a target on their own VLAN; let them use its own address"
 
 
+def _runs_on_gateway(pod: Pod, translation: Translation, view: View) -> bool:
+    port = view.get(IPS, view.vpc_ports(translation.vpc, translation.external.subnet_name)[0])
+    return port is not None and port.spec.node_name == pod.spec.node_name
+
+
 def _pod_of(translation: Translation, view: View) -> Pod | None:
     lease = translation.target.lease
     return view.get(PODS, lease.owner.name, lease.owner.namespace) if lease and lease.owner.resource == PODS.resource else None
@@ -257,6 +262,13 @@ def _limits_of_datapath(rule: OvnFip, translation: Translation, view: View, clus
         yield "on the userspace datapath, the Pod may not reach itself at a distributed rule; set spec.type: centralized"
     if userspace and translation.vpc != cluster.router and view.interconnected_blocks(translation.vpc):  # too many recirculations
         yield "on the userspace datapath, Pods on a VLAN of this Vpc may get no reply; let them use the Pod's own address"
+    if (
+        userspace
+        and subnet
+        and _runs_on_gateway(pod, translation, view)
+        and _has_snat(subnet, translation.external.subnet_name, view, cluster)
+    ):
+        yield "on the userspace datapath, the Pod may not reach itself at this address while it runs on the gateway node; use its own"
     is_smaller = subnet and usual.isdecimal() and 0 < (subnet.spec.mtu or 0) < int(usual[:6])
     if subnet and is_smaller and not userspace and translation.vpc != cluster.router:
         # OVN sends no ICMP error for a packet that has turned around at the external port.

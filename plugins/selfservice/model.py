@@ -2,17 +2,24 @@
 
 from __future__ import annotations
 
+import re
 from hashlib import sha256
 from typing import Annotated, NamedTuple
 
-from ovnloom.sdk import Crd, Field, Fields, Kind, LabelSelector, Object, Status, formats, net
+from ovnloom.sdk import Crd, Field, Fields, Kind, LabelSelector, Object, Status, formats, net, shown
 
 NETWORK = "ovnloom.io/network"  # an annotation of Pods, and a label of Namespaces: the name of a TenantNetwork
 ADDRESSES = "ovnloom.io/public-addresses"  # records them on the tenant's object, so that a restore of the Namespace brings them back
 TENANT = "ovnloom.io/tenant-namespace"  # a label of the objects that are made
 _NAME = "^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$"
-_PEER = "^[a-z0-9]([-a-z0-9]*[a-z0-9])?/[a-z0-9]([-a-z0-9.]*[a-z0-9])?$"
 
+
+def _read_peer(text: str) -> None:
+    if not re.fullmatch("[-a-z0-9]{1,63}/[-a-z0-9.]{1,253}", text):
+        raise ValueError(f"{shown(text)} does not name a Namespace and a TenantNetwork")
+
+
+PEER = formats.Format("NAMESPACE/NAME", "bank/main", _read_peer)
 BLOCKS = formats.Format("a CIDR block, or one of each family", "10.200.0.0/24 or 10.200.0.0/24,fd00:200::/64", net.networks)
 
 
@@ -38,7 +45,7 @@ class NetworkSpec(Fields):
     cidr_block: Annotated[str, Field("The addresses of its Pods.", required="write it like 10.200.0.0/24", format=BLOCKS)] = ""
     class_name: Annotated[str, Field("Its TenantNetworkClass; by default the only one that admits the Namespace.", max_length=253)] = ""
     peers: Annotated[
-        tuple[str, ...], Field("Networks to connect to, as NAMESPACE/NAME. Each must list this one too.", pattern=_PEER, max_entries=16)
+        tuple[str, ...], Field("Networks to connect to, as NAMESPACE/NAME. Each must list this one too.", format=PEER, max_entries=16)
     ] = ()
 
 

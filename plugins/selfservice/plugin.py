@@ -54,6 +54,8 @@ class SelfServicePlugin(Plugin):
                 return objects.of_deleted_network(obj, view)
             case TenantNetwork():
                 return self._network(obj, view)
+            case Pod():
+                pods.warn_if_elsewhere(obj, view)
             case PublicAddress() if not obj.metadata.deletion_timestamp:
                 network = validate.network_of(obj, view)
                 return objects.of_address(obj, network, validate.external_for(network, view, self.cluster), view)

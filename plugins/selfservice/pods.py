@@ -30,6 +30,13 @@ def subnet_of(pod: Pod, view: View) -> str:
     return subnet
 
 
+def warn_if_elsewhere(pod: Pod, view: View) -> None:
+    """Tells a Pod that got its address before it or its Namespace named a network."""
+    (name, field), lease = _network_name(pod, view), view.address_of(pod)
+    if name and lease and lease.subnet != names_of(pod.metadata.namespace, name).subnet:
+        view.warn(f"{field}: a running Pod cannot move to TenantNetwork {shown(name)}; create it again", "StartedBeforeSubnet")
+
+
 def _network_name(pod: Pod, view: View) -> tuple[str, str]:
     """Returns the name, and where it stands. An empty annotation does not free a Pod from the network of its Namespace."""
     if name := pod.metadata.annotations.get(NETWORK, "").strip():

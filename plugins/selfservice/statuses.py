@@ -6,6 +6,7 @@ from collections.abc import Iterable, Iterator, Mapping
 from typing import Any
 
 from ovnloom.plugins.selfservice.model import (
+    NETWORK,
     OVN_EIPS,
     OVN_FIPS,
     OVN_SNAT_RULES,
@@ -61,8 +62,11 @@ def _working_addresses(eip: str, network: TenantNetwork, view: View) -> str:
 def _missing_target(address: PublicAddress, network: str, view: View) -> Iterator[Problem]:
     spec, lease = address.spec, view.lease(target_port(address))
     target = f"spec.pod: Pod {spec.pod}" if spec.pod else f"spec.virtualMachine: VirtualMachine {spec.virtual_machine}"
-    if lease is None or lease.subnet != names_of(address.metadata.namespace, network).subnet:
-        yield Problem(f"{target} is not running in TenantNetwork {network}; the address works when it is", Level.WAITING, reason="NoTarget")
+    if lease is None:
+        yield Problem(f"{target} does not exist or has not started; the address works when it runs", Level.WAITING, reason="NoTarget")
+    elif lease.subnet != names_of(address.metadata.namespace, network).subnet:
+        fix = f"create its Pod again with the annotation {NETWORK}: {network}"
+        yield Problem(f"{target} is not in TenantNetwork {network}; {fix}", Level.WAITING, reason="NoTarget")
 
 
 def _first_failure(parts: Iterable[tuple[Kind[Any], str]], view: View) -> Iterator[Problem]:

@@ -82,6 +82,10 @@ class StaticRoute(msgspec.Struct, rename="camel"):
     route_table: str = ""
 
 
+class LearnedRoute(StaticRoute):
+    """One that BGP has brought, and that no object has."""
+
+
 class PolicyRoute(msgspec.Struct, rename="camel"):
     priority: Annotated[int, Field(minimum=0, maximum=32767)] = 0
     match: str = ""
@@ -257,5 +261,5 @@ def with_learned_routes(vpc: Vpc, view: View, default_vpc: str) -> Vpc:
     learned = learned_routes(vpc, view) if vpc.metadata.name != default_vpc else []
     if not learned:
         return vpc
-    routes = [StaticRoute(cidr=str(block), next_hop_ip=str(next_hop)) for block, next_hop in learned]
+    routes = [LearnedRoute(cidr=str(block), next_hop_ip=str(next_hop)) for block, next_hop in learned]
     return msgspec.structs.replace(vpc, spec=msgspec.structs.replace(vpc.spec, static_routes=[*vpc.spec.static_routes, *routes]))

@@ -5,8 +5,9 @@ from __future__ import annotations
 from collections.abc import Container, Iterable, Iterator, Mapping, Sequence
 from types import MappingProxyType
 
-from ovnloom.plugins.vpc.model import ROUTE_POLICIES, SYMMETRIC_REPLY, NetworkSet, StaticRoute, Vpc, block_of, destination
+from ovnloom.plugins.vpc.model import ROUTE_POLICIES, SYMMETRIC_REPLY, LearnedRoute, NetworkSet, StaticRoute, Vpc, block_of, destination
 from ovnloom.sdk import ParentColumn, Row, RowKey, Subnet, Value, dropping_match
+from ovnloom.sdk.bgp import LEARNED_BY
 from ovnloom.sdk.net import Network, address
 
 DEFAULT_ROUTES = {4: "0.0.0.0/0", 6: "::/0"}
@@ -40,7 +41,8 @@ def routes(
         prefix = destination(route.cidr)
         # OVN would never choose a src-ip /0
         policy = "dst-ip" if prefix in DEFAULT_ROUTES.values() and not join else ROUTE_POLICIES[route.policy]
-        yield _route(name, policy, prefix, hop, route.route_table, options, bfd_sessions.get(route.next_hop_ip) if route.bfd_id else None)
+        session = bfd_sessions.get(route.next_hop_ip) if route.bfd_id else None
+        yield _route(name, policy, prefix, hop, route.route_table, options, session, learned=isinstance(route, LearnedRoute))
 
 
 def routes_to_gateways(vpc: Vpc, subnets: Iterable[Subnet], port_networks: Sequence[Network]) -> Iterator[Row]:
@@ -132,8 +134,12 @@ def _route(
     table: str = "",
     options: Mapping[str, str] = MappingProxyType({}),
     bfd: RowKey | None = None,
+    *,
+    learned: bool = False,
 ) -> Row:
     columns: dict[str, Value] = {"policy": policy, "ip_prefix": prefix, "nexthop": next_hop, "route_table": table, "options": options}
     if bfd:
         columns["bfd"] = bfd
+    if learned:
+        columns["external_ids"] = {LEARNED_BY: "BGP"}
     return Row("Logical_Router_Static_Route", columns, ParentColumn(RowKey("Logical_Router", router), "static_routes"))

@@ -128,6 +128,23 @@ def test_a_load_balancer_has_an_address_of_the_pool(cluster: Cluster, router: Bi
 
 
 @on_demand
+@pytest.mark.parametrize("node", ["node2", "node3"])
+def test_a_pod_reaches_its_own_public_address(cluster: Cluster, router: Bird, node: str) -> None:
+    """On the gateway node of a userspace switch, this shows the limitation recirculation."""
+    apply(cluster, SHOP, pod_spec(SHOP, node, node=node, image=AGNHOST, notes={NETWORK: "main"}))
+    pod, address = cluster.pod(SHOP, node), public_address(cluster, SHOP)
+    apply(cluster, SHOP, own("PublicAddress", "web", network="main", pod=node))
+    cluster.wait("condition=Ready", "publicaddress/web", namespace=SHOP)
+    settle(cluster, router, address)
+    assert cluster.hostname("vlan10", address) == node
+    if node == "node3" and node in cluster.plan.containers:
+        cluster.eventually(lambda: "may not reach itself" in str(cluster.get("publicaddress", "web", SHOP)["status"]), "a warning")
+        assert cluster.is_blocked(pod, curl(address, PORT, seconds=2))
+    else:
+        assert cluster.hostname(pod, address) == node
+
+
+@on_demand
 def test_networks_are_connected_while_both_ask(cluster: Cluster, router: Bird) -> None:
     def set_peers(tenant: str, name: str, *peers: str) -> None:
         as_tenant(cluster, tenant, "patch", "tenantnetwork", name, "--type=merge", "-p", json.dumps({"spec": {"peers": peers}}))

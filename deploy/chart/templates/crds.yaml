@@ -2921,7 +2921,6 @@ spec:
                 type: array
                 items:
                   type: string
-                  pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?/[a-z0-9]([-a-z0-9.]*[a-z0-9])?$
             required:
             - cidrBlock
           status:

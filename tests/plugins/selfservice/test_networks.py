@@ -137,7 +137,7 @@ def test_a_public_address_waits_for_its_pod_and_outlasts_it() -> None:
     cluster = platform()
     cluster.apply(network("shop"), public("shop"))
     is_ready, message = ready(cluster, PUBLIC_ADDRESSES, "web", "shop")
-    assert not is_ready and "Pod web is not running in TenantNetwork main" in message
+    assert not is_ready and "Pod web does not exist or has not started" in message
     addresses = status(cluster, PUBLIC_ADDRESSES, "web", "shop")["addresses"]
     for _ in range(2):
         cluster.apply(pod("web", "shop"))
@@ -151,7 +151,10 @@ def test_a_public_address_leads_to_no_pod_of_the_default_network() -> None:
     cluster = platform()
     cluster.apply(manifest("Vpc", "ovn-cluster", enableExternal=True), tenant("shop", **{NETWORK: None}), pod("web", "shop"))
     cluster.apply(network("shop"), own("PublicAddress", "web", "shop", pod="web", network="main"))
-    assert not ready(cluster, PUBLIC_ADDRESSES, "web", "shop")[0]
+    is_ready, message = ready(cluster, PUBLIC_ADDRESSES, "web", "shop")
+    assert not is_ready and f"create its Pod again with the annotation {NETWORK}: main" in message
+    cluster.apply(pod("web", "shop", annotations={NETWORK: "main"}))
+    assert any("a running Pod cannot move" in failure.message for failure in cluster.failures)
     assert "dnat_and_snat" not in {kind for kind, *_ in nat(cluster)}
 
 

@@ -14,7 +14,7 @@ from ovnloom.plugins.nat.rules import OVN_FIPS
 from ovnloom.plugins.speaker.plugin import SpeakerPlugin
 from ovnloom.plugins.speaker.settings import SpeakerConfig
 from ovnloom.sdk import PODS, SUBNETS, VPCS, Kind
-from ovnloom.sdk.bgp import BGP_ROUTES, BGP_SPEAKERS, LEARN_ROUTES, POOL_PROVIDER, ROUTED_THROUGH
+from ovnloom.sdk.bgp import BGP_ROUTES, BGP_SPEAKERS, LEARN_ROUTES, LEARNED_BY, POOL_PROVIDER, ROUTED_THROUGH
 from ovnloom.sdk.names import BGP, EXTERNAL_SUBNET, LOAD_BALANCER_CLASS, LOGICAL_SWITCH
 from ovnloom.sdk.services import SERVICES
 from ovnloom.sdk.simulation.dry_run import plain
@@ -226,7 +226,8 @@ def test_a_vpc_learns_routes_within_its_filter() -> None:
     wanted = {"10.50.1.0/24 10.5.204.1", "10.50.2.0/24 10.5.204.77", "fd50:0:1::/48 fd00:204::1"}
     assert learned("blue") == wanted and not learned("lime") and not cluster.failures
     assert "has learned the route to 10.50.2.0/24 via 10.5.204.77 by BGP" in cluster.ask("explain", VPCS, "blue")
-    assert not cluster.restarted().units
+    marked = [row for row in cluster.rows("Logical_Router_Static_Route").values() if LEARNED_BY in row["external_ids"]]
+    assert len(marked) == len(wanted) and not cluster.restarted().units
 
     cluster.apply(report("n2", "10.50.1.0/24 via 192.0.2.253", "10.66.0.128/25 via 192.0.2.254"))
     assert learned("blue") == wanted, "no route takes traffic from the Vpc's own Subnets"
