@@ -92,7 +92,7 @@ CLASSES = Kind(
     TenantNetworkClass,
     namespaced=False,
     ready_reason="Valid",
-    crd=Crd(singular="tenantnetworkclass", columns={"Blocks": ".spec.blocks", "External": ".spec.externalSubnet"}),
+    crd=Crd(singular="tenantnetworkclass", columns={"Blocks": ".spec.blocks", "External": ".spec.externalSubnet"}, verbs=()),
 )
 NETWORKS = Kind(
     "ovnloom.io",
@@ -101,7 +101,7 @@ NETWORKS = Kind(
     "TenantNetwork",
     TenantNetwork,
     ready_reason="Applied",
-    crd=Crd(columns={"CIDR": ".spec.cidrBlock", "Egress": ".status.egressAddresses"}, verbs=("patch",)),
+    crd=Crd(columns={"CIDR": ".spec.cidrBlock", "Egress": ".status.egressAddresses"}),
 )
 PUBLIC_ADDRESSES = Kind(
     "ovnloom.io",
@@ -110,7 +110,7 @@ PUBLIC_ADDRESSES = Kind(
     "PublicAddress",
     PublicAddress,
     ready_reason="Applied",
-    crd=Crd(singular="publicaddress", columns={"Addresses": ".status.addresses"}, verbs=("patch",)),
+    crd=Crd(singular="publicaddress", columns={"Addresses": ".status.addresses"}),
 )
 
 

@@ -50,6 +50,8 @@ SELDOM = {
     Right("ovn", "delete", "vpcs.kubeovn.io"): "a router of another program has gone, or the plugin externalvpc is disabled",
     Right("ovn", "patch", "ips.kubeovn.io"): "a StatefulSet's pod comes back to its address",
     Right("ovn", "patch", "dnsnameresolvers.kubeovn.io"): "somebody changed one of ours",
+    Right("ovn", "patch", "bgp-routes.ovnloom.io"): "an announced address moves to another Vpc",
+    Right("ovn", "patch", "bgp-speakers.ovnloom.io"): "a Node registers again while no controller runs",
     Right("ovn", "patch", "vips.kubeovn.io"): "one that Kube-OVN made has its finalizer",
     **{
         Right("ovn", "update", f"{kind}/finalizers"): "to own a DNSNameResolver, with OwnerReferencesPermissionEnforcement"

@@ -685,13 +685,10 @@ rules:
   - ovnloom.io
   resources:
   - tenantnetworkclasses
-  - tenantnetworks
-  - publicaddresses
   verbs:
   - get
   - list
   - watch
-  - patch
 - apiGroups:
   - ovnloom.io
   resources:
@@ -699,6 +696,16 @@ rules:
   - tenantnetworks/status
   - publicaddresses/status
   verbs:
+  - patch
+- apiGroups:
+  - ovnloom.io
+  resources:
+  - tenantnetworks
+  - publicaddresses
+  verbs:
+  - get
+  - list
+  - watch
   - patch
 - apiGroups:
   - networking.k8s.io

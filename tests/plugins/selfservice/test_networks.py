@@ -147,6 +147,19 @@ def test_a_public_address_waits_for_its_pod_and_outlasts_it() -> None:
     assert addresses and status(cluster, PUBLIC_ADDRESSES, "web", "shop")["addresses"] == addresses
 
 
+def test_a_public_address_follows_a_virtual_machine() -> None:
+    owner = {"apiVersion": "kubevirt.io/v1", "kind": "VirtualMachineInstance", "name": "vm", "uid": "run", "controller": True}
+    cluster = platform()
+    cluster.apply(
+        network("shop"), {"apiVersion": "kubevirt.io/v1", "kind": "VirtualMachine", "metadata": {"name": "vm", "namespace": "shop"}}
+    )
+    cluster.apply(own("PublicAddress", "web", "shop", virtualMachine="vm"), pod("first", "shop", ownerReferences=[owner]))
+    rules = nat(cluster)
+    cluster.delete(PODS, "first", "shop")
+    cluster.apply(pod("other", "shop"), pod("second", "shop", ownerReferences=[owner]))
+    assert ready(cluster, PUBLIC_ADDRESSES, "web", "shop") == (True, "") and nat(cluster) == rules
+
+
 def test_a_public_address_leads_to_no_pod_of_the_default_network() -> None:
     cluster = platform()
     cluster.apply(manifest("Vpc", "ovn-cluster", enableExternal=True), tenant("shop", **{NETWORK: None}), pod("web", "shop"))
