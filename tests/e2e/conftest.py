@@ -32,9 +32,7 @@ SIDE_BY_SIDE = {
     )
 }
 # Files whose tests stop nothing either, but give the nodes a bridge or a daemon, which those above would notice. They come after them.
-CHANGING_NODES = {
-    f"test_{name}.py" for name in ("egress_gateway", "nat_gateway", "outside", "speaker", "tenant_networks", "vlans", "vpc_services")
-}
+CHANGING_NODES = {f"test_{name}.py" for name in ("egress_gateway", "nat_gateway", "outside", "speaker", "vlans", "vpc_services")}
 
 
 def running_bed() -> Plan | None:
