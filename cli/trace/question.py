@@ -180,7 +180,8 @@ class Resolver:
     def announced(self, address: Address) -> Announced | None:
         """The route to *address* that the speakers give the physical network."""
         routes = self._caches.get(BGP_ROUTES.resource)
-        for route in (as_struct(one, BgpRoute) for one in routes.all()) if routes else ():
+        for stored in routes.all() if routes else ():
+            route = as_struct(stored, BgpRoute)
             switch = self.network.switches.get(route.spec.subnet)
             for block, next_hop in route.routes.items():
                 if switch and switch.wire and block.contains(address):
@@ -195,7 +196,9 @@ class Resolver:
         """The object that has *address* of a VLAN, or of a routed pool."""
         names = [switch.name for _, switch in self._vlans if self.is_in(switch, address)]
         pools = (subnet for subnet in self._caches[SUBNETS.resource].all() if isinstance(subnet, Subnet) and is_routed_pool(subnet))
-        names += [pool.metadata.name for pool in pools if any(block.contains(address) for block in pool.applied_blocks)]
+        for pool in pools:
+            if any(block.contains(address) for block in pool.applied_blocks):
+                names.append(pool.metadata.name)
         return next((lease.owner for name in names if self._view and (lease := self._view.holder(name, str(address)))), None)
 
     def is_inner(self, address: Address) -> bool:

@@ -91,7 +91,8 @@ def routing_of(name: str, external: Subnet, target: Subnet | None, view: View, c
     others = sorted(set(wanted_external_subnets(vpc, cluster) if vpc else ()) - {external.metadata.name})
     neighbours = [block for subnet in map(view.applied_subnet, others) if subnet for block in subnet.blocks]
     here, outward, inward = list[Route](), list[Route](), list[Route]()
-    for route in _valid([route for route in static_routes(name, view) if target is None or route.route_table == target.spec.route_table]):
+    in_table = [route for route in static_routes(name, view) if target is None or route.route_table == target.spec.route_table]
+    for route in _valid(in_table):
         (here if _within(route.next_hop, external.blocks) else outward if _within(route.next_hop, neighbours) else inward).append(route)
     return Routing(external.blocks, here, outward, inward, neighbours, spec.policy_routes)
 

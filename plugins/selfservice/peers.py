@@ -67,7 +67,7 @@ def _accepted_by(network: TenantNetwork, view: View) -> Peers:
             found.refusals.append(f"spec.peers: the block of {reference} overlaps this one; one of them needs another")
         elif rival := next((peer for peer in found.connected if _overlap(blocks, peer.blocks)), None):
             found.refusals.append(f"spec.peers: the block of {reference} overlaps that of {rival.network.reference}; keep one of them")
-        elif {block.version for block in blocks}.isdisjoint(block.version for block in own):
+        elif _families(blocks).isdisjoint(_families(own)):
             found.refusals.append(f"spec.peers: {reference} has no block of the same family; add one")
         else:
             found.connected.append(Peer(other, blocks))
@@ -78,6 +78,10 @@ def _blocks(network: TenantNetwork, view: View) -> tuple[net.Network, ...]:
     """Returns the blocks that *network* has, not those that its author may have just asked for."""
     subnet = view.applied_subnet(names_of(network.metadata.namespace, network.metadata.name).subnet)
     return tuple(subnet.blocks) if subnet and not network.metadata.deletion_timestamp else ()
+
+
+def _families(blocks: tuple[net.Network, ...]) -> set[int]:
+    return {block.version for block in blocks}
 
 
 def _overlap(some: tuple[net.Network, ...], others: tuple[net.Network, ...]) -> bool:

@@ -70,7 +70,10 @@ def configuration(config: SpeakerConfig, options: BirdOptions, neighbors: Iterab
 
 def _static_routes(routes: Iterable[str]) -> Iterator[str]:
     """Yields each block once: while an address moves to another Vpc, it may have two next hops, of which the later one counts."""
-    next_hops = {block: next_hop for block, _, next_hop in (route.partition(VIA) for route in routes)}
+    next_hops = {}
+    for route in routes:
+        block, _, next_hop = route.partition(VIA)
+        next_hops[block] = next_hop
     for block, next_hop in next_hops.items():
         yield f"route {block} unreachable {{ vpc_port = {next_hop}; }};" if next_hop else f"route {block} unreachable;"
 

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
 from dataclasses import replace
+from itertools import product
 
 from ovnloom.plugins.speaker.model import ANNOUNCEMENT_MODES
 from ovnloom.plugins.speaker.settings import SpeakerConfig
@@ -181,7 +182,10 @@ def _returning_blocks(subnet: Subnet, external_name: str, view: View) -> list[ne
     for policy in vpc.spec.policy_routes:
         texts += policy.next_hop_ip.split(",")
     hops = filter(None, (net.literal(text.strip()) for text in texts))
-    families = {hop.version for hop in hops if any(block.contains(hop) for block in external.blocks)}
+    families = set[int]()
+    for hop in hops:
+        if any(block.contains(hop) for block in external.blocks):
+            families.add(hop.version)
     return [block for block in subnet.blocks if block.version in families]
 
 
@@ -207,7 +211,11 @@ def _overlapping_candidates(subnet: Subnet, view: View) -> list[Subnet]:
             nearby |= {other.metadata.name: other for other in view.scan(ANNOUNCED_SUBNETS, _BLOCK, block)}
     nearby.pop(subnet.metadata.name, None)
     admitted = (other for _, other in sorted(nearby.items()) if bgp.is_routed_pool(other) or _admitted_through(other, view))
-    return [other for other in admitted if any(block.overlaps(own) for block in other.blocks for own in subnet.blocks)]
+    return [other for other in admitted if _share_addresses(other, subnet)]
+
+
+def _share_addresses(one: Subnet, other: Subnet) -> bool:
+    return any(block.overlaps(rival) for block, rival in product(one.blocks, other.blocks))
 
 
 def _is_in_use(subnet: Subnet, view: View) -> bool:
