@@ -36,6 +36,7 @@ MORE_TESTS = (
     "tests/functional/flows/test_sampling.py",
     "tests/functional/underlay/test_client_address.py",
     "tests/functional/service/test_remembered.py",
+    "tests/functional/vpc/test_crowds.py",
 )
 LOCKS = (CHECKOUT / "deploy/image/python.txt", HERE / "locks/guest.txt")
 INSTALL = """

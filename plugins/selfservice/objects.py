@@ -23,6 +23,7 @@ from ovnloom.plugins.selfservice.model import (
 )
 from ovnloom.plugins.selfservice.validate import External
 from ovnloom.sdk import (
+    SERVICES,
     SUBNETS,
     VPCS,
     AddressLease,
@@ -52,7 +53,7 @@ def of_network(network: TenantNetwork, external: External | None, view: View) ->
     families = {block.version for block in blocks}
     yield Finalizer(key_of(NETWORKS, network))
     yield _vpc(network, names, families, external, view)
-    yield _subnet(network, names, blocks)
+    yield _subnet(network, names, blocks, view)
     if external is None or families.isdisjoint(block.version for block in external.pool.blocks):
         yield Annotations(key_of(NETWORKS, network), {ADDRESSES: None})
         return
@@ -108,7 +109,7 @@ def _vpc(network: TenantNetwork, names: Names, families: Collection[int], extern
     return _managed(VPCS, names.vpc, network, spec, {ONLY_EXTRA: "true"})
 
 
-def _subnet(network: TenantNetwork, names: Names, blocks: Collection[net.Network]) -> ManagedObject:
+def _subnet(network: TenantNetwork, names: Names, blocks: Collection[net.Network], view: View) -> ManagedObject:
     """The ``spec`` has all defaults, which others would otherwise write."""
     gateways = [net.text(block.version, block.usable[0]) for block in blocks]
     spec = {
@@ -119,8 +120,19 @@ def _subnet(network: TenantNetwork, names: Names, blocks: Collection[net.Network
         "protocol": "Dual" if len(blocks) > 1 else f"IPv{next(iter(blocks)).version}",
         "provider": "ovn",
         "enableLb": True,
+        **_dhcp({block.version for block in blocks}, view),
     }
     return _managed(SUBNETS, names.subnet, network, spec, {ALLOWED_NAMESPACES: network.metadata.namespace})
+
+
+def _dhcp(families: Collection[int], view: View) -> dict[str, object]:
+    """Returns the fields that give a virtual machine's guest its addresses, routes and DNS server."""
+    fields: dict[str, object] = {"enableDHCP": True, "enableIPv6RA": 6 in families, "dhcpV4Options": "", "dhcpV6Options": ""}
+    dns = view.get(SERVICES, "kube-dns", "kube-system")
+    for server in map(net.literal, dns.spec.cluster_ips if dns else ()):
+        if server and server.version in families:
+            fields[f"dhcpV{server.version}Options"] = f"dns_server={server}"
+    return fields
 
 
 def _eip(kind: Kind[Any], owner: Object, name: str, pool: Subnet, view: View) -> Iterator[Contribution]:

@@ -18,18 +18,33 @@ from ovnloom.plugins.selfservice.model import (
     name_of_address,
     names_of,
 )
-from ovnloom.sdk import NAMESPACES, PODS, SUBNETS, VPCS, Contribution, Kind, Object, Plugin, Pod, SpecDefault, View, hookimpl, key_of
+from ovnloom.sdk import (
+    NAMESPACES,
+    PODS,
+    SERVICES,
+    SUBNETS,
+    VPCS,
+    Contribution,
+    Kind,
+    Object,
+    Plugin,
+    Pod,
+    SpecDefault,
+    View,
+    hookimpl,
+    key_of,
+)
 from ovnloom.sdk.service_ranges import SERVICE_CIDRS
 
 
 class SelfServicePlugin(Plugin):
-    name, requires = "selfservice", ("vpc", "subnet", "service", "underlay", "nat", "vpcnode")
+    name, requires = "selfservice", ("vpc", "subnet", "service", "dhcp", "underlay", "nat", "vpcnode")
     critical = True  # if it fails, a tenant's Pod must not start in the default network
 
     @hookimpl
     def resource_kinds(self) -> Iterable[Kind[Object]]:
         made = (VPCS, SUBNETS, OVN_EIPS, OVN_FIPS, OVN_SNAT_RULES)
-        return [CLASSES, NETWORKS, PUBLIC_ADDRESSES, *made, NAMESPACES, PODS, SERVICE_CIDRS]
+        return [CLASSES, NETWORKS, PUBLIC_ADDRESSES, *made, NAMESPACES, PODS, SERVICES, SERVICE_CIDRS]
 
     @hookimpl
     def validate(self, obj: Object, view: View) -> Iterable[str]:

@@ -10,7 +10,7 @@ import pytest
 from ovnloom.plugins.selfservice.model import NETWORK, TENANT
 from ovnloom.sandbox.command import CommandFailed
 from ovnloom.sdk.bgp import POOL_PROVIDER, ROUTED_THROUGH
-from ovnloom.sdk.names import EXTERNAL_SUBNET, LOAD_BALANCER_CLASS
+from ovnloom.sdk.names import EXTERNAL_SUBNET, IP_ADDRESS, LOAD_BALANCER_CLASS, LOGICAL_SWITCH
 from tests.conventions import repository
 from tests.e2e.cluster import AGNHOST, PORT, Cluster, Json, curl, pod_spec, subnet_spec, yaml_stream
 from tests.e2e.neighbor import data_centre_router
@@ -44,13 +44,24 @@ def of_administrator() -> list[Json]:
 def of_tenant(name: str) -> list[Json]:
     role = {"apiGroup": "rbac.authorization.k8s.io", "kind": "ClusterRole", "name": "edit"}
     binding = {"roleRef": role, "subjects": [{"kind": "User", "name": name}]}
-    quota = {"hard": {"count/tenantnetworks.ovnloom.io": "1", "count/publicaddresses.ovnloom.io": "1"}}
     metadata = {"name": "tenant", "namespace": name}
     return [
         {"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": name, "labels": {NAME: "true"}}},
         {"apiVersion": "rbac.authorization.k8s.io/v1", "kind": "RoleBinding", "metadata": metadata, **binding},
-        {"apiVersion": "v1", "kind": "ResourceQuota", "metadata": metadata, "spec": quota},
     ]
+
+
+def limit(cluster: Cluster, tenant: str) -> None:
+    """Kubernetes discovers new CRDs within a minute, but counts them in an older ResourceQuota only after five."""
+    hard = ("count/tenantnetworks.ovnloom.io=1", "count/publicaddresses.ovnloom.io=1")
+
+    def is_counted() -> bool:
+        cluster.delete("resourcequota", "tenant", namespace=tenant)
+        cluster.kubectl("-n", tenant, "create", "quota", "tenant", f"--hard={','.join(hard)}")
+        cluster.wait("jsonpath={.status.hard}", "resourcequota/tenant", namespace=tenant)
+        return len(cluster.get("resourcequota", "tenant", tenant)["status"].get("used", ())) == len(hard)
+
+    cluster.eventually(is_counted, "a quota that counts ovnloom's kinds")
 
 
 def as_tenant(cluster: Cluster, name: str, *words: str, stdin: str = "") -> str:
@@ -80,7 +91,7 @@ def router(cluster: Cluster) -> Iterator[Bird]:
         with data_centre_router(cluster, ["node1"]) as bird:
             cluster.create(*of_administrator(), *of_tenant(SHOP), *of_tenant(BANK))
             for tenant in (SHOP, BANK):
-                cluster.wait("jsonpath={.status.used.count/publicaddresses\\.ovnloom\\.io}=0", "resourcequota/tenant", namespace=tenant)
+                limit(cluster, tenant)
                 as_tenant(cluster, tenant, "apply", "-f", "-", stdin=MANUAL)
             for tenant in (SHOP, BANK):
                 cluster.wait("condition=Ready", "tenantnetwork/main", "pod/web", "publicaddress/web", namespace=tenant)
@@ -96,7 +107,7 @@ def router(cluster: Cluster) -> Iterator[Bird]:
 
 def test_two_tenants_with_one_block_are_served_apart(cluster: Cluster, router: Bird) -> None:
     web = cluster.pod(SHOP, "web")
-    apply(cluster, BANK, pod_spec(BANK, "db", node="node2", image=AGNHOST, notes={NETWORK: "main"}))
+    apply(cluster, BANK, pod_spec(BANK, "db", node="node2", image=AGNHOST, notes={NETWORK: "main", IP_ADDRESS: "10.200.0.99"}))
     db = cluster.pod(BANK, "db")  # so its probe works
     address, egress = public_address(cluster, SHOP), cluster.get("tenantnetwork", "main", BANK)["status"]["egressAddresses"]
     settle(cluster, router, address, egress)
@@ -104,7 +115,8 @@ def test_two_tenants_with_one_block_are_served_apart(cluster: Cluster, router: B
     assert cluster.source(db, address) == egress
     cluster.pings(db, "172.28.10.253")
     assert cluster.dig(db, "kubernetes.default.svc.cluster.local")
-    assert cluster.is_blocked(web, curl(db.addresses["4"], PORT, seconds=2)) or web.addresses == db.addresses
+    assert cluster.hostname(cluster.pod(BANK, "web"), "10.200.0.99") == "db"
+    assert cluster.is_blocked(web, curl("10.200.0.99", PORT, seconds=2))
 
     with pytest.raises(CommandFailed, match="exceeded quota"):
         apply(cluster, BANK, own("PublicAddress", "db", network="main", pod="db"))
@@ -142,6 +154,27 @@ def test_a_pod_reaches_its_own_public_address(cluster: Cluster, router: Bird, no
         assert cluster.is_blocked(pod, curl(address, PORT, seconds=2))
     else:
         assert cluster.hostname(pod, address) == node
+
+
+@on_demand
+def test_a_pod_on_the_vlan_replies_unless_its_subnet_has_acls(cluster: Cluster, router: Bird, namespace: str) -> None:
+    """Shows the limitation routed-address-to-vlan-pod."""
+
+    def set_acls(*acls: Json) -> None:
+        cluster.kubectl("patch", "subnet", NAME, "--type=merge", "-p", json.dumps({"spec": {"acls": acls}}))
+        cluster.settle()
+
+    [server] = cluster.run_pods(namespace, pod_spec(namespace, "wire", node="node3", image=AGNHOST, notes={LOGICAL_SWITCH: NAME}))
+    client, egress = cluster.pod(BANK, "web"), public_address(cluster, BANK)
+    settle(cluster, router, egress)
+    assert cluster.source(client, server.addresses["4"]) == egress
+    try:
+        set_acls({"direction": "to-lport", "priority": 1002, "match": "tcp.dst == 23", "action": "drop"})
+        assert cluster.is_blocked(client, curl(server.addresses["4"], PORT, seconds=2))
+        assert "may not get their replies" in str(cluster.get("subnet", f"{NAME}-pool")["status"]["conditions"])
+    finally:
+        set_acls()
+        cluster.delete("pod", "wire", namespace=namespace)
 
 
 @on_demand

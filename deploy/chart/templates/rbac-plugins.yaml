@@ -708,6 +708,14 @@ rules:
   - watch
   - patch
 - apiGroups:
+  - ''
+  resources:
+  - services
+  verbs:
+  - get
+  - list
+  - watch
+- apiGroups:
   - networking.k8s.io
   resources:
   - servicecidrs

@@ -103,6 +103,17 @@ def test_a_network_that_comes_first_causes_no_warning() -> None:
     assert not cluster.failures
 
 
+def test_guests_get_the_clusters_dns_server_by_dhcp() -> None:
+    cluster = platform()
+    cluster.apply(network("shop", "10.200.0.0/24,fd00:200::/64"), network("bank", "10.201.0.0/24"))
+    spec = {"clusterIP": "10.96.0.10", "clusterIPs": ["10.96.0.10", "fd00:96::a"]}
+    cluster.apply({"apiVersion": "v1", "kind": "Service", "metadata": {"name": "kube-dns", "namespace": "kube-system"}, "spec": spec})
+    servers = {row["cidr"]: row["options"]["dns_server"] for row in cluster.rows("DHCP_Options").values()}
+    assert servers == {"10.200.0.0/24": "10.96.0.10", "10.201.0.0/24": "10.96.0.10", "fd00:200::/64": "fd00:96::a"}
+    assert sum(bool(row.get("ipv6_ra_configs")) for row in cluster.rows("Logical_Router_Port").values()) == 1
+    assert not cluster.failures
+
+
 def test_a_pod_waits_for_its_network() -> None:
     cluster = platform()
     cluster.apply(pod("web", "shop"), pod("db", "shop", annotations={NETWORK: ""}), pod("web", "default", annotations={NETWORK: "main"}))
