@@ -94,7 +94,8 @@ def marked_requests(nodes: Subnet, port: str, pods: str, view: View, *, address_
     """
     sets = f"${pods}_v" if address_sets else f"${pods}_ip"
     if _WANTED in view.map_entries(_switch(nodes.metadata.name), "external_ids"):
-        yield _towards_router(nodes, f'inport == "{port}" && (ip4.dst == {sets}4 || ip6.dst == {sets}6)', _FROM_NODE, view)
+        from_node = f'inport == "{port}" && is_chassis_resident("{port}")'  # or else every node has a flow for each of these pods
+        yield _towards_router(nodes, f"{from_node} && (ip4.dst == {sets}4 || ip6.dst == {sets}6)", _FROM_NODE, view)
 
 
 def _warn_of_unlabelled_connections(subnet: Subnet, label: Row, view: View) -> None:

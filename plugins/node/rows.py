@@ -59,8 +59,8 @@ def policies(
     """Sends to the node's port on ``join``: traffic to the node's own addresses and, in ``RETURN_CHAIN``, traffic from its *pods* (the name
     of their address sets).
 
-    *further_addresses* is the priority for what pods send with other addresses than their own, such as one that they share. No set has
-    those. So there the place decides: a packet is routed on the node of the pod that sends it.
+    A packet is routed on the node of the pod that sends it, so only that node has flows for these policies. The sets are for
+    ``ovn-trace``, which takes every port for resident. *further_addresses* is the priority for addresses in no set, such as shared ones.
 
     Unless something has *bound* the port, pods reach the node like any host outside.
     """
@@ -73,10 +73,9 @@ def policies(
         for address in node.internal_ips:
             if bound and (":" in address) == (family == "6"):
                 yield _reroute(router, to_nodes, f"ip{family}.dst == {address}", join, {"node": name, "address-family": family})
-        yield _reroute(router, same_node, f"ip{family}.src == ${pods}_v{family}", join, {"node": name}, chain=RETURN_CHAIN)
-        # only where the set says nothing: in ovn-trace this is true for every node
-        here = f'ip{family} && is_chassis_resident("{lease.port}")'
-        yield _reroute(router, further_addresses, here, join, {"node": name}, chain=RETURN_CHAIN)
+        here = f'is_chassis_resident("{lease.port}")'
+        yield _reroute(router, same_node, f"ip{family}.src == ${pods}_v{family} && {here}", join, {"node": name}, chain=RETURN_CHAIN)
+        yield _reroute(router, further_addresses, f"ip{family} && {here}", join, {"node": name}, chain=RETURN_CHAIN)
 
 
 def address_sets() -> Iterator[Row]:

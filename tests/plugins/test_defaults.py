@@ -31,7 +31,7 @@ def test_rows_of_the_worked_example(world: FakeCluster) -> None:
         (30000, "ip4.dst == 192.168.0.2"): ("reroute", {"100.64.0.2"}),
         (30100, f"ip4.dst == $nodes.ip4 && ({returning})"): ("jump", set()),
         (29000, "ip4.src == $distributed.ip4"): ("jump", set()),
-        (32761, "ip4.src == $node.n1_v4"): ("reroute", {"100.64.0.2"}),
+        (32761, 'ip4.src == $node.n1_v4 && is_chassis_resident("node-n1")'): ("reroute", {"100.64.0.2"}),
         (32760, 'ip4 && is_chassis_resident("node-n1")'): ("reroute", {"100.64.0.2"}),
     }
     chains = {(*r["jump_chain"], "from", *r["chain"]) for r in world.rows("Logical_Router_Policy").values()}
