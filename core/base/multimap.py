@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection
+from collections.abc import Collection, Iterator
 from typing import Generic, TypeVar
 
 K = TypeVar("K")
@@ -19,6 +19,9 @@ class Multimap(Generic[K, V]):
 
     def __contains__(self, key: K) -> bool:
         return key in self._values
+
+    def __iter__(self) -> Iterator[K]:
+        return iter(self._values)
 
     def of(self, key: K) -> Collection[V]:
         """The values of *key*, the oldest first. Valid until the next change."""

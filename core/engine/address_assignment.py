@@ -12,17 +12,19 @@ from typing import TYPE_CHECKING, NamedTuple
 
 from msgspec.structs import replace
 
-from ovnloom.core.base.errors import Invalid, Retry
-from ovnloom.core.desired.values import AddressLease, AddressRequest
+from ovnloom.core.base.errors import Invalid
+from ovnloom.core.desired.values import AddressRequest
+from ovnloom.core.engine.address_requests import collect_requests
+from ovnloom.core.engine.standby import PreparedLease, Standby
 from ovnloom.core.ipam.address_claims import AddressClaims
 from ovnloom.core.ipam.pools import Pools
 from ovnloom.core.ipam.ports import PORT_TABLE, ROUTER_PORT_TABLE, Port, ports, previous_addresses, router_and_peer, router_mac
+from ovnloom.core.ipam.space import Holding
 from ovnloom.core.ipam.subnets import Subnets
 from ovnloom.core.kube.kinds import IPS, NODES, PODS, SUBNETS, VPCS
-from ovnloom.core.kube.names import DEFAULT_PROVIDER, OWNER_UID
+from ovnloom.core.kube.names import OWNER_UID
 from ovnloom.core.kube.resource import Key, Object
 from ovnloom.core.ovn.keys import RowKey
-from ovnloom.core.plugin_host.plugins import HookResult, Plugin
 from ovnloom.core.reading.objects import Stale
 
 if TYPE_CHECKING:
@@ -39,18 +41,17 @@ if TYPE_CHECKING:
 
 _CORE_RESOURCES = frozenset(kind.resource for kind in (IPS, NODES, PODS, SUBNETS, VPCS))  # their addresses are restored by other means
 
-Ask = Callable[..., Iterable[HookResult]]
-
 
 class _RequestsToRestore(NamedTuple):
-    recorded: list[tuple[Key, Object, AddressRequest]]  # for addresses that their objects have
+    recorded: list[tuple[Key, Object, AddressRequest, Holding | None]]  # for addresses that their objects have, perhaps prepared
     explicit: list[tuple[Key, Object, AddressRequest]]  # for addresses that their objects only name
     uids: set[str]  # of objects that request any address, or may do so once the caches are fresh
 
 
 class AddressAssignment:
     """*find* returns the object of a key, *new_view* a view for a hook. *errors*: why objects are invalid. *reads_changed* is called
-    for each thing that objects may have read and that is different now, *peer_changed* with a router port, its router and its peer.
+    for each thing that objects may have read and that is different now, *peer_changed* with a router port, its router and its peer,
+    and *all_leases_changed* when any lease may be new.
     """
 
     def __init__(
@@ -67,14 +68,16 @@ class AddressAssignment:
         new_view: Callable[[], View],
         reads_changed: Callable[[tuple[str, ...]], None],
         peer_changed: Callable[[str, str, str], None],
+        all_leases_changed: Callable[[], None],
     ) -> None:
         self.plugins, self.ipam, self._peer_changed = plugins, ipam, peer_changed
         self._store, self._publisher, self._queue, self._report, self._errors = store, publisher, queue, report, errors
-        self._find, self._new_view = find, new_view
+        self._find, self._new_view, self._all_leases_changed = find, new_view, all_leases_changed
         self.claims = AddressClaims(ipam, queue.add, reads_changed, self._counters_changed)
         plugin_order = {plugin.name: place for place, plugin in enumerate(plugins.plugins)}
         self.subnets = Subnets(store.subnets, self.claims, caches, self._created_at, plugin_order, self._report_refusal)
         self._pools = Pools(store.pools, self.claims, find, self._report_refusal)
+        self.standby = Standby(plugins, caches)
         self._invalid_subnets: set[str] = set()  # that were valid before this process began
         self.restored = True  # whether the addresses that are in use are known
         self.unpublished_uids: set[str] = set()  # of objects that had a port at the start, but no record of its addresses
@@ -134,9 +137,13 @@ class AddressAssignment:
         replica = self.replica
         if replica is not None:
             self._restore_router_ports(replica)
-        found = self._requests_to_restore()
-        for key, obj, request in found.recorded:
-            self.claims.restore(key, obj, request)
+        prepared = self.standby.hand_over()
+        found = self._requests_to_restore(prepared)
+        for key, obj, request, holding in found.recorded:
+            if holding is None or not self.claims.restore_prepared(key, request, holding):
+                self.claims.restore(key, obj, request)
+        if prepared:
+            self._leases_entered()
         in_database = self._unleased_ports(replica) if replica is not None else []
         self.unpublished_uids = found.uids & {port.uid for port in in_database}
         self._hold(port for port in in_database if port.uid in self.unpublished_uids)
@@ -144,16 +151,27 @@ class AddressAssignment:
             self.claims.restore(key, obj, request)
         self._hold(port for port in in_database if port.name not in self.ipam)
 
+    def _leases_entered(self) -> None:
+        """Tells all who may depend on them of leases that were entered without notice."""
+        self._all_leases_changed()
+        for subnet_or_pool in (*self.ipam.subnets(), *self._store.pools):
+            self._counters_changed(subnet_or_pool)
+
     def _restore_router_ports(self, replica: Replica) -> None:
         for uuid in replica.table(ROUTER_PORT_TABLE):
             if row := replica.key_of(ROUTER_PORT_TABLE, uuid):
                 self.router_port_changed(row)
 
-    def _requests_to_restore(self) -> _RequestsToRestore:
+    def _requests_to_restore(self, prepared: Mapping[Key, Sequence[PreparedLease]]) -> _RequestsToRestore:
         found = _RequestsToRestore([], [], set())
         marked = dict.fromkeys([*self._queue])
         for key in marked | {key: None for key in self._errors if key.resource not in _CORE_RESOURCES}:
             if (obj := self._find(key)) is None or (key.resource == PODS.resource and key in self.ipam.ports_of):  # after a reconnection
+                continue
+            if (leases := prepared.get(key)) is not None:
+                if leases:
+                    found.uids.add(obj.metadata.uid)
+                found.recorded.extend((key, obj, *lease) for lease in leases)
                 continue
             view = self._new_view()
             outcome = collect_requests(partial(self.plugins.fan_out, obj=obj, view=view))
@@ -163,10 +181,13 @@ class AddressAssignment:
                 found.uids.add(obj.metadata.uid)
             for request in outcome.requests:
                 if key.resource not in _CORE_RESOURCES and (recorded := _as_recorded(request, obj, view)):
-                    found.recorded.append((key, obj, recorded))
-                elif request.addresses and key in marked:
-                    requests = found.recorded if request.recorded else found.explicit
-                    requests.append((key, obj, request))
+                    found.recorded.append((key, obj, recorded, None))
+                elif not request.addresses or key not in marked:
+                    continue
+                elif request.recorded:
+                    found.recorded.append((key, obj, request, None))
+                else:
+                    found.explicit.append((key, obj, request))
         return found
 
     def _unleased_ports(self, replica: Replica) -> list[Port]:
@@ -213,74 +234,3 @@ def _as_recorded(request: AddressRequest, obj: Object, view: View) -> AddressReq
     if ip is None or not ip.addresses or ip.metadata.annotations.get(OWNER_UID) != obj.metadata.uid:
         return None
     return replace(request, subnets=(ip.spec.subnet,), addresses=ip.addresses, mac=ip.spec.mac_address, recorded=True, families=())
-
-
-class CollectedRequests(NamedTuple):
-    """The addresses that plugins request for one object, or the *error* for which it has to wait. *plugin* is the one that erred, or one
-    that answered: a critical one, if any.
-
-    *failed*: plugins whose requests are not known, because they failed. *refused*: optional requests that cannot be met, and why.
-    """
-
-    plugin: Plugin
-    requests: Sequence[AddressRequest] = ()
-    error: Exception | None = None
-    failed: Sequence[tuple[Plugin, Exception]] = ()
-    refused: Sequence[tuple[AddressRequest, Exception]] = ()
-
-
-def collect_requests(ask: Ask) -> CollectedRequests | None:
-    """The requests of all plugins for an object; ``None`` if no plugin answers. *ask* calls a hook by its name for the object."""
-    by_port, refused = dict[str, tuple[AddressRequest, Plugin]](), list[tuple[AddressRequest, Exception]]()
-    first: Plugin | None = None
-    failed = list[tuple[Plugin, Exception]]()
-    for answer in ask("address_request"):
-        if answer.error:
-            if answer.plugin.critical or isinstance(answer.error, Invalid | Retry | Stale):
-                return CollectedRequests(answer.plugin, error=answer.error)
-            failed.append((answer.plugin, answer.error))
-        elif answer.result is not None:
-            if first is None or (answer.plugin.critical and not first.critical):
-                first = answer.plugin
-            for request in answer.result:
-                if request.port in by_port:
-                    owner = by_port[request.port][1].name
-                    message = (
-                        f"port {request.port} is wanted by plugin {answer.plugin.name} too, but belongs to plugin {owner}, which keeps it"
-                    )
-                    refused.append((request, Invalid(message, reason="PortConflict")))
-                else:
-                    by_port[request.port] = request, answer.plugin
-    if first is None:
-        return CollectedRequests(failed[0][0], error=failed[0][1]) if failed else None
-    requests = list[AddressRequest]()
-    for request, _ in by_port.values():
-        outcome = request if request.recorded else _apply_candidates(request, ask)
-        if isinstance(outcome, AddressRequest):
-            requests.append(outcome)
-        elif request.optional and isinstance(outcome.error, Invalid):
-            refused.append((request, outcome.error))
-        else:
-            return CollectedRequests(outcome.plugin, error=outcome.error)
-    return CollectedRequests(first, requests, failed=failed, refused=refused)
-
-
-def _apply_candidates(request: AddressRequest, ask: Ask) -> AddressRequest | HookResult:
-    """*request* with the Subnets, pools or lease that the hook ``address_candidates`` chooses; or the error of a plugin.
-
-    Plugins that do not know of secondary networks of pods are asked about the default one only.
-    """
-    subnets = [*request.subnets]
-    needs = "" if request.provider == DEFAULT_PROVIDER else "request"
-    for answer in ask("address_candidates", subnets=subnets, request=request, needs=needs):  # each chooses among what the last one left
-        if answer.error:
-            return answer
-        if answer.result is not None:
-            # of a lease that is returned both ports have the addresses
-            if borrowed := next((candidate for candidate in answer.result if isinstance(candidate, AddressLease)), None):
-                request = replace(request, addresses=borrowed.addresses, mac=borrowed.mac, borrowed_from=borrowed.port, field="")
-            subnets[:] = [candidate.subnet if isinstance(candidate, AddressLease) else candidate for candidate in answer.result]
-        if not subnets:
-            message = f"plugin {answer.plugin.name} leaves none of the Subnets {', '.join(request.subnets)} for it"
-            return HookResult(answer.plugin, error=Invalid(message, reason="SubnetNotAllowed"))
-    return replace(request, subnets=tuple(subnets)) if subnets != [*request.subnets] else request

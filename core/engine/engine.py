@@ -49,6 +49,7 @@ class Engine:
         self.marks, self.readers, self.breakers = self.rendering.marks, self.rendering.marks.readers, self.rendering.hook_calls.breakers
         self.errors = self.rendering.errors
         self.address_claims, self.sets = self.rendering.address_claims, self.rendering.sets
+        self.standby = self.rendering.addresses.standby
         self.pending_rows = PendingRows(
             self.store, self.publisher, self._owner_tag, {plugin.name for plugin in plugins.plugins if plugin.critical}
         )
@@ -72,6 +73,7 @@ class Engine:
 
     def changed(self, kind: Kind[Object], key: Key, old: Object | None, new: Object | None) -> None:
         """An object was created (no *old*), deleted (no *new*) or changed."""
+        self.standby.changed(kind, key, old, new)
         if old and new and self.publisher.is_own_echo(key, old, new):
             return
         # An object that appears while we create it is ours. If it is not, our write fails, and it is compared then.

@@ -47,6 +47,14 @@ class Marks:
             else:
                 self.queue.add(reader)
 
+    def mark_readers_of_leases(self) -> None:
+        """Marks all who have read anything about who has an address."""
+        for what in ("lease", "leases", "holder", "in use"):
+            for reader in self.readers.of_kind(what):
+                self.queue.add(reader)
+            for reader in self.status_readers.of_kind(what):
+                self._status_due(reader)
+
     def rows_may_have_come_or_gone(self, diff_targets: Iterable[DiffTarget]) -> None:
         """Marks who has asked whether one of these rows is lacking."""
         for row, column, _ in diff_targets:

@@ -15,7 +15,8 @@ from ovnloom.core.base.limits import MAX_CHANGES_PER_STEP
 from ovnloom.core.desired.packed import Packed, PackedContributions, pack
 from ovnloom.core.desired.store import NO_CHANGES, Changes
 from ovnloom.core.desired.values import AddressPool, AddressRequest, SubnetAddresses
-from ovnloom.core.engine.address_assignment import AddressAssignment, CollectedRequests, collect_requests
+from ovnloom.core.engine.address_assignment import AddressAssignment
+from ovnloom.core.engine.address_requests import CollectedRequests, collect_requests
 from ovnloom.core.engine.applied_rows import AppliedRows
 from ovnloom.core.engine.conflicts import Conflicts, RefusedRow
 from ovnloom.core.engine.failures import IncompleteObjects, NotAsked, Retries
@@ -92,6 +93,7 @@ class Rendering:
             self.view,
             self._addresses_changed,
             self._peer_changed,
+            self.marks.mark_readers_of_leases,
         )
         self.address_claims = self.addresses.claims
         self.sets = SelectorSets(

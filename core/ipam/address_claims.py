@@ -17,6 +17,7 @@ from ovnloom.core.desired.values import AddressLease, AddressPool, AddressReques
 from ovnloom.core.ipam.allocator import Ipam
 from ovnloom.core.ipam.mac import mac_number, mac_text
 from ovnloom.core.ipam.refusals import main_refusal
+from ovnloom.core.ipam.space import Holding
 from ovnloom.core.ipam.swaps import find_swap
 from ovnloom.core.kube.cluster import CLUSTER_KEY
 from ovnloom.core.kube.kinds import IPS, PODS
@@ -193,6 +194,19 @@ class AddressClaims:
             self._mark_readers(("leases", key.namespace, key.name))
         except (Invalid, SubnetNotReady) as reason:
             log.info("lease.not_adopted", object=str(key), port=request.port, reason=str(reason))
+
+    def restore_prepared(self, key: Key, request: AddressRequest, holding: Holding) -> bool:
+        """Restores a *holding* of ``recorded_holding`` if nothing else has its port or addresses, and returns whether it did.
+
+        It marks no readers, and reports no changed counters.
+        """
+        if not self.ipam.enter(request.subnets[0], holding):
+            return False
+        self._claims.add(request.port, key)
+        if request.node:
+            self.ipam.set_node(request.port, request.node)
+        self.ipam.ports_of[key] = (*self.ipam.ports_of.get(key, ()), request.port)
+        return True
 
     def hold_port_without_object(self, port: str, subnet: str, addresses: Sequence[str], mac: str = "", uid: str = "") -> None:
         """*port* is in the database, but its owner is not known yet. Nobody else gets its addresses before

@@ -267,6 +267,15 @@ class Ipam:
         self._subnet_of_port[lease.port] = subnet
         return self._lease(subnet, restored)
 
+    def enter(self, name: str, holding: Holding) -> bool:
+        """Enters *holding* in the Subnet *name* if it fits and shares nothing with another port. Returns whether it did."""
+        subnet = self._subnets.get(name)
+        if subnet is None or holding.port in self._subnet_of_port or not subnet.is_vacant(holding):
+            return False
+        subnet.restore(holding)
+        self._subnet_of_port[holding.port] = subnet
+        return True
+
     def release(self, port: str) -> AddressLease | None:
         """Ends the lease of *port*. Returns what it was; None if there was none."""
         subnet = self._subnet_of_port.pop(port, None)
@@ -438,6 +447,18 @@ class Ipam:
     def _lease(subnet: SubnetLeases, held: Holding) -> AddressLease:
         v4, v6, mac = _spelled(held.v4, held.v6, held.mac)
         return AddressLease(held.port, subnet.name, v4, v6, mac, held.owner, held.uid, held.provider)
+
+
+def recorded_holding(request: AddressRequest, owner: Key, uid: str) -> Holding | None:
+    """Returns what a *request* for recorded addresses would get. Returns None if that depends on the state of the IPAM."""
+    is_shared = request.lends or request.borrowed_from or request.kept_in
+    if not request.recorded or is_shared or len(request.subnets) != 1 or not request.addresses or not request.mac:
+        return None
+    try:
+        numbers, mac = _read_addresses(request.addresses), _read_mac(request.mac)
+    except Invalid:
+        return None
+    return Holding(request.port, owner, uid, numbers.get(4, -1), numbers.get(6, -1), mac, request.provider)
 
 
 @lru_cache(maxsize=8)  # each plugin asks for the lease of the pod that is rendered

@@ -394,6 +394,16 @@ class SubnetLeases:
         if constraints.mac >= 0:
             self._mac(port, None, constraints)
 
+    def is_vacant(self, holding: Holding) -> bool:
+        """Returns whether the addresses of *holding* are of this Subnet alone, and nobody has them or its MAC."""
+        if self.overlapping or holding.mac in self.macs or holding.mac in self.router_macs:
+            return False
+        for version, number in ((4, holding.v4), (6, holding.v6)):
+            space = self.spaces.get(version)
+            if number >= 0 and (space is None or number in space.held or not space.usable(number)):
+                return False
+        return True
+
     def restore(self, holding: Holding) -> None:
         """Enters a holding that ``release`` returned or ``check_available`` allows. The port must hold nothing."""
         for version in VERSIONS:

@@ -1,7 +1,8 @@
 """The process kube-ovn-controller: the I/O around the engine.
 
 Reflectors fill the caches and mark changed objects. While this process leads, a loop takes batches from the engine, commits them to the
-northbound database and writes the results to the API server. A standby keeps caches and replica up to date and writes nothing.
+northbound database and writes the results to the API server. A standby keeps caches, replica and the Pods' leases up to date,
+and writes nothing.
 """
 
 from __future__ import annotations
@@ -57,6 +58,8 @@ log = structlog.get_logger()
 
 LOCK = "ovnloom"
 BATCH_WINDOW = 0.005  # seconds: under load, how long changes are collected for one batch
+STANDBY_WINDOW = 0.5  # seconds in which a standby collects changes: a new Pod changes several times
+STANDBY_STEP = 100  # Pods between two turns of the event loop, which also answers the webhook
 FREEZE_AFTER = 10.0  # seconds after the start, when the first full pass, for which pods wait, is over
 
 
@@ -121,6 +124,7 @@ class Controller:
         self._session: Session | None = None
         self._synced = False
         self._work = asyncio.Event()
+        self._standby_work = asyncio.Event()
         self._woken_at = 0.0
         self._reconciling = False
         self._progress = Signal()
@@ -159,6 +163,10 @@ class Controller:
             )
             stack.callback(asyncio.get_running_loop().call_later(FREEZE_AFTER, _freeze_heap).cancel)
             log.info("caches.full", objects={name: len(cache) for name, cache in self.caches.items()})
+            preparing = asyncio.create_task(self._prepare_to_lead())
+            preparing.add_done_callback(_end_process_on_bug)
+            stack.callback(preparing.cancel)
+            self._stand_by()
             await self.leader.run()
 
     @property
@@ -185,6 +193,21 @@ class Controller:
         )
         return admission.answer(body, self.kinds, self.engine.plugins, view, refuse=refuse)
 
+    # standing by
+
+    def _stand_by(self) -> None:
+        self.engine.standby.begin()
+        self._standby_work.set()
+
+    async def _prepare_to_lead(self) -> None:
+        while True:
+            await self._standby_work.wait()
+            await asyncio.sleep(STANDBY_WINDOW)
+            self._standby_work.clear()
+            while self.engine.standby.busy and not self._leading:
+                self.engine.standby.step(STANDBY_STEP)
+                await asyncio.sleep(0)
+
     # leading
 
     def _lead(self) -> None:
@@ -206,6 +229,7 @@ class Controller:
         self.engine.publisher.take_over(former.publisher)
         self.metrics.state.engine = self.kube_ovn_metrics.engine = self.engine
         self.publishing.engine = self.approvals.engine = self.engine
+        self._stand_by()
         gc.unfreeze()
         asyncio.get_running_loop().call_later(FREEZE_AFTER, _freeze_heap)
         await self.session.drop_lock()
@@ -295,10 +319,13 @@ class Controller:
             self._wake()
 
     def _changed(self, kind: Kind[Any], key: Any, old: Object | None, new: Object | None) -> None:
-        if self._leading:  # a follower needs no events: a new leader renders everything
+        if self._leading:
             self.engine.changed(kind, key, old, new)
             self.workers.context.changed(key.resource)
             self._wake()
+        else:  # a new leader renders everything
+            self.engine.standby.changed(kind, key, old, new)
+            self._standby_work.set()
 
     def _row_changed(self, table: str, uuid: str, old: ReplicaRow | None, new: ReplicaRow | None) -> None:
         if uuid in self._own_changes:  # our own commit comes back, once

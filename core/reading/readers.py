@@ -83,7 +83,8 @@ class ReaderIndex:
 
     def of_kind(self, what: str) -> set[Key]:
         """All who read anything that begins with *what*. Looks at every read key."""
-        return {reader for read_key in self._by_read_key if read_key[0] == what for reader in self.of(read_key)}
+        read_keys = self._leases if what == "lease" else self._by_read_key
+        return {reader for read_key in read_keys if read_key[0] == what for reader in self.of(read_key)}
 
 
 def changed_reads(kind: Kind[T], old: T | None, new: T | None) -> Iterator[ReadKey]:

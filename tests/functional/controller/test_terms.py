@@ -32,6 +32,8 @@ async def test_what_another_leader_has_changed_is_not_written_again(cluster: Clu
         port = f"{gone.rpartition('/')[2]}.default"
         cluster.api.request("DELETE", f"/apis/kubeovn.io/v1/ips/{port}")
         cluster.ovn.nbctl("lsp-del", port)
+        standby = controller.engine.standby
+        await until(lambda: [key.name for key in standby._prepared] == [stays.rpartition("/")[2]], what="the standby does not follow")
         written: list[str] = []
         commit = controller.session.commit
 
