@@ -114,9 +114,9 @@ class Machine:
     def wait_until_ready(self) -> None:
         self.cluster.wait("condition=Ready", f"virtualmachine/{self.name}", namespace=self.namespace, seconds=PATIENCE)
 
-    def shell(self, client: Pod, command: str) -> str:
-        """Runs *command* in the guest, and returns what its terminal shows."""
-        return self.cluster.inside(client, "python3", "-c", RUN_IN_GUEST, self.addresses()[0], str(SHELL), command)
+    def shell(self, client: Client, command: str, address: str = "") -> str:
+        """Runs *command* in the guest, and returns what its terminal shows. *address* is the one at which *client* reaches it."""
+        return run(argv_at(self.cluster, client, "python3", "-c", RUN_IN_GUEST, address or self.addresses()[0], str(SHELL), command))
 
     def migrate(self) -> None:
         with self.moving():

@@ -10,6 +10,7 @@ from contextlib import contextmanager
 
 import pytest
 
+from ovnloom.plugins.selfservice.model import NETWORK
 from ovnloom.sandbox.cluster import ko_argv
 from ovnloom.sandbox.command import run
 from ovnloom.sandbox.plan import GATEWAY, OUTSIDE, in_vlan, in_vlan6
@@ -22,6 +23,7 @@ from tests.conventions import repository
 from tests.e2e.cluster import PORT, TOOLS, Client, Cluster, Pod, curl, pod_spec, subnet_spec
 from tests.e2e.interfaces import definition
 from tests.e2e.multus import multus
+from tests.e2e.test_tenant_networks import own
 
 pytestmark = pytest.mark.e2e
 
@@ -191,6 +193,31 @@ def test_in_a_custom_vpc_behind_a_floating_ip_and_a_security_group(cluster: Clus
         with applied(cluster, *network), running(cluster, namespace, "managedTap", **annotations) as machine:
             migrate_in_every_way(machine, "vlan10", [FLOATING_IP])
             assert cluster.is_blocked("vlan10", curl(FLOATING_IP, PORT, seconds=3))
+    finally:
+        cluster.kubectl("label", "node", "--all", f"{ANNOTATION}external-gw-")
+
+
+@pytest.mark.parametrize("binding", ["bridge", "managedTap"])
+def test_in_a_tenants_network_with_a_public_address(cluster: Cluster, namespace: str, binding: str) -> None:
+    """Follows docs/tenant-networks.md."""
+    tenants = [own("TenantNetwork", "main", cidrBlock="10.200.0.0/24"), own("PublicAddress", "db", network="main", virtualMachine="db")]
+    for obj in tenants:
+        obj["metadata"]["namespace"] = namespace
+    administrators = [
+        PHYSICAL_NETWORK,
+        custom("Vlan", "e2e-external", id=10, provider="net1"),
+        subnet_spec("external", "172.28.10.0/24", vlan="e2e-external", gateway=in_vlan(10, GATEWAY), excludeIps=[in_vlan(10, OUTSIDE)]),
+        own("TenantNetworkClass", "e2e-machines", blocks=["10.200.0.0/14"], externalSubnet="external"),
+    ]
+    cluster.kubectl("label", "node", "--all", f"{ANNOTATION}external-gw=true")
+    try:
+        with applied(cluster, *administrators), applied(cluster, *tenants), running(cluster, namespace, binding, **{NETWORK: "main"}) as db:
+            cluster.wait("condition=Ready", "publicaddress/db", namespace=namespace)
+            address = cluster.get("publicaddress", "db", namespace)["status"]["addresses"]
+            wait_for_guest(cluster, "vlan10", address)
+            assert "10.96.0.1" in db.shell("vlan10", "nslookup kubernetes.default.svc.cluster.local", address).split()
+            with connected(cluster, "vlan10", address):
+                db.migrate()
     finally:
         cluster.kubectl("label", "node", "--all", f"{ANNOTATION}external-gw-")
 
