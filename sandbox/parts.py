@@ -101,7 +101,7 @@ PARTS = (
     Part("alerts", ALERTS, cluster=CONTAINERS),
     Part("gateways", (*WIRE, *OUTAGES), cluster=CONTAINERS),
     Part("many-vpcs", MANY_VPCS, cluster=CONTAINERS),
-    Part("tenant-networks-kernel", files("e2e", "tenant_networks"), cluster=Options(nodes=1, machines=2)),
+    Part("bgp-kernel", (*files("e2e", "tenant_networks"), *files("machines", "routed_paths")), cluster=Options(nodes=1, machines=2)),
     Part("soak", files("soak", "second_day"), cluster=CONTAINERS),
     Part("specs", how="specs", cluster=CONTAINERS, choice=specs.THE_REST),
     Part("specs-serial", how="specs", cluster=CONTAINERS, choice=specs.SERIAL),

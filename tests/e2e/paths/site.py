@@ -57,7 +57,7 @@ def all_at_once(write: Callable[[Item], object], items: Iterable[Item]) -> None:
 class Site:
     def __init__(self, cluster: Cluster, network: Network, servers: Sequence[Server]) -> None:
         self.cluster, self.network, self.servers = cluster, network, [*servers, *network.translated_clients]
-        self.userspace = bool(cluster.plan.containers)
+        self.userspace = network.hosts[Host.GATEWAY] in cluster.plan.containers
         self.with_policies = False
         self.vlans = sorted({FAR_VLAN, *(subnet.vlan for subnet in network.subnets.values() if subnet.vlan)})
         self._macs: dict[str, str] = {}

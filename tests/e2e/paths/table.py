@@ -6,7 +6,7 @@ Clients, families and protocols are no attributes of a Pod: each Pod is asked by
 from __future__ import annotations
 
 import heapq
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from enum import StrEnum
 from itertools import combinations, product
 from random import Random
@@ -146,10 +146,10 @@ def kind_of_pod(target: Target) -> Target:
     return target if target.way_in in FLOATING else target._replace(way_in=WayIn.ADDRESS)
 
 
-def covering(strength: int) -> list[list[Target]]:
+def covering(strength: int, among: Iterable[Target] = ()) -> list[list[Target]]:
     """The targets of each Pod, such that any *strength* values meet that can. Each Pod is the one that adds most."""
     pods: dict[Target, list[Target]] = {}
-    for target in all_targets():
+    for target in among or all_targets():
         pods.setdefault(kind_of_pod(target), []).append(target)
     wanted = {kind: set().union(*(meetings(target, strength) for target in targets)) for kind, targets in pods.items()}
     missing = set().union(*wanted.values())
@@ -176,3 +176,10 @@ def few() -> list[list[Target]]:
         Target(Place.OWN, WayIn.ADDRESS, WayOut.SNAT_RULE, Policy.ITSELF, Mtu.USUAL, Host.WORKER),
     )
     return [*covering(1), *([target for target in all_targets() if kind_of_pod(target) == kind] for kind in common)]
+
+
+def reached_by_bgp() -> list[list[Target]]:
+    """For emulated machines: each value once with a routed pool or an announced Subnet, except those that need a gateway Pod."""
+    routed = (target for target in all_targets() if target.pool == Pool.ROUTED or target.way_out == WayOut.BGP)
+    by_gateway_pods = BY_NAT_GATEWAY | {WayOut.NAT_GATEWAY, WayOut.EGRESS_GATEWAY}
+    return covering(1, [target for target in routed if by_gateway_pods.isdisjoint((target.way_in, target.way_out))])
