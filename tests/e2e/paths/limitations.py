@@ -44,6 +44,8 @@ def limitation_of(site: Site, case: Case) -> Limitation | None:
     """Returns why *case* fails, if it is known to."""
     if site.userspace and (limitation := _of_userspace(site, case)):
         return limitation
+    if case.request.client.machine in site.cluster.plan.containers and _of_userspace(site, case) is DAMAGED_MTU:
+        return DAMAGED_MTU  # beside machines, a container's own switch still damages it
     way, peer, target = case.way, case.peer, case.server.target
     in_custom_vpc = target.place in CUSTOM_VPCS
     if peer == Peer.ROUTED_HOST and target.host != Host.WORKER and case.request.protocol == "udp":
