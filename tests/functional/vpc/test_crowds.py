@@ -106,7 +106,7 @@ async def test_broadcasts_reach_pods_and_moved_neighbours_reach_routers(site: Si
     await assert_tenants_get_out(site)
 
     for number in range(IDLE_VPCS):
-        await live.ovn.delete(VPCS, f"idle{number}")
-    await live.settled()
+        live.ovn.world.remove(VPCS, f"idle{number}")
+    await live.apply()
     assert broadcasts.COOKIE not in {cookie for cookie, _, _ in bridge_flows(live)}
     await move_gateway(site, "02:00:00:00:be:03")
