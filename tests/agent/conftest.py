@@ -2,7 +2,6 @@ from __future__ import annotations
 
 import asyncio
 import json
-import threading
 from collections.abc import AsyncIterator, Callable, Iterator, Mapping
 from contextlib import asynccontextmanager, suppress
 from itertools import count
@@ -24,6 +23,7 @@ from ovnloom.core.kube.names import OWNER_UID
 from ovnloom.core.kube.resource import Metadata
 from ovnloom.core.plugin_host.loading import load
 from ovnloom.core.plugin_host.plugins import AGENT
+from ovnloom.sdk.internal.kernel.netns import unfinished
 from tests.agent.node import Node as TestNode
 from tests.agent.node import need_node, node, pod_namespace
 
@@ -213,9 +213,8 @@ async def running(node: TestNode, patience: float = PATIENCE, config: Config | N
 
 async def _jobs_ended() -> None:
     """Waits for the threads of a cancelled agent, which need the event loop to tell their results."""
-    for thread in threading.enumerate():
-        if thread.name == "netns":
-            await asyncio.to_thread(thread.join, PATIENCE)
+    if jobs := [job for job in unfinished if job.get_loop() is asyncio.get_running_loop()]:
+        await asyncio.wait(jobs, timeout=PATIENCE)
 
 
 @pytest.fixture

@@ -5,22 +5,23 @@ Such a thread is never used again, so no thread of ours is ever in the wrong nam
 
 from __future__ import annotations
 
+import _thread
 import asyncio
 import ctypes
 import fcntl
 import os
-import threading
 from collections.abc import Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager, suppress
 from pathlib import Path
-from typing import TypeVar
+from typing import Any, TypeVar
 
 T = TypeVar("T")
 
 _CLONE_NEWNET = 0x40000000
 _NS_GET_NSTYPE = 0xB703
 _libc = ctypes.CDLL(None, use_errno=True)
+unfinished: set[asyncio.Future[Any]] = set()  # the results of the jobs of ``in_thread``
 
 
 NAMED = (Path("/run/docker/netns"), Path("/run/netns"))  # folders in which runtimes name the namespaces of pods
@@ -93,7 +94,9 @@ async def in_thread(job: Callable[[], T]) -> T:
         else:
             loop.call_soon_threadsafe(done.set_result, result)
 
-    threading.Thread(target=run, name="netns", daemon=True).start()
+    done.add_done_callback(unfinished.discard)
+    unfinished.add(done)
+    _thread.start_new_thread(run, ())  # ``Thread.start`` would block the event loop until a busy node runs the thread
     try:
         return await asyncio.shield(done)
     except asyncio.CancelledError:
