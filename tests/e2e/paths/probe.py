@@ -23,6 +23,7 @@ from pathlib import Path
 from typing import Any
 
 TOKEN = 16  # bytes
+TRACKED_SECONDS = 180  # for which a switch may still know a UDP flow
 STREAM = 200 * TOKEN  # of a TCP request and its reply, so that both have full segments
 SEQUENCE = 6  # the last digits of a flow's token count its packets
 RECONNECT = 1.0  # seconds after which a flow without a connection tries a new one
@@ -101,6 +102,8 @@ class Probe:
         self.times: dict[str, dict[str, float]] = {}  # by flow: when each server last got a packet of it
         self.sent: dict[str, int] = {}  # by flow: the number of its next packet
         self.repeated: list[tuple[int, float, asyncio.Task[str]]] = []  # which request, when it was sent, and its failure
+        self.peers: dict[tuple[str, str, int], float] = {}  # by server, source and port: when the last datagram came
+        self.from_used_ports: list[str] = []  # tokens
         self.sources: set[str] = set()
         self.flows: list[asyncio.Task[None]] = []
         self.servers: list[asyncio.Server] = []
@@ -172,6 +175,9 @@ class Probe:
         with suppress(OSError):
             request, peer = sock.recvfrom(65536)
             self.record(name, request[:TOKEN], peer[0])
+            if time.time() - self.peers.get((name, *peer[:2]), 0) < TRACKED_SECONDS:
+                self.from_used_ports.append(request[:TOKEN].decode("latin-1"))
+            self.peers[name, *peer[:2]] = time.time()
             sock.sendto(request[TOKEN:] + request[:TOKEN], peer)  # as large as the request
 
     def on_icmp(self, name: str, sock: socket.socket) -> None:
@@ -250,6 +256,11 @@ class Probe:
         """What servers saw since the last call."""
         seen, self.seen = self.seen, {}
         return seen
+
+    async def collect_from_used_ports(self) -> list[str]:
+        """The datagrams since the last call whose source and port a server had just seen."""
+        tokens, self.from_used_ports = self.from_used_ports, []
+        return tokens
 
     async def last_arrival(self, receivers: dict[str, str]) -> float:
         """When any of these flows last reached its receiver."""

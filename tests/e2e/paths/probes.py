@@ -5,6 +5,7 @@ from __future__ import annotations
 import json
 import subprocess
 import sys
+import warnings
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager
@@ -113,7 +114,17 @@ class Probes:
         for answer in self._spread("ask", work, 1 if one_by_one else self._at_once):
             answers |= answer
         seen = self.collect()
+        ambiguous = self._from_used_ports()
+        for (request, patience), token in zip(requests, tokens, strict=True):
+            failure, sent_at = answers[token]
+            if patience is HAS_TO_PASS and failure == "no reply" and token in ambiguous:
+                warnings.warn(f"no reply from {request.address} to a source port that its server had just seen", stacklevel=1)
+                answers[token] = "", sent_at
         return [Outcome(*answers[token], seen.get(token, {})) for token in tokens]
+
+    def _from_used_ports(self) -> set[str]:
+        """Returns the datagrams that may meet the limitation one-socket-two-ways. NAT chooses its ports at random."""
+        return {token for machine in self._processes for token in self._call(machine, "collect_from_used_ports")}
 
     @contextmanager
     def repeating(self, requests: Sequence[Request], interval: float) -> Iterator[list[Sent]]:

@@ -57,6 +57,23 @@ def echoed(client_space: str, target: str, server_space: str, size: int) -> bool
     return False
 
 
+def repliers(client_space: str, targets: tuple[str, ...], server_space: str) -> list[str]:
+    """Sends from one socket to each of *targets*, which all lead to one server. Returns where each reply came from."""
+    sources = []
+    with (
+        new_socket(client_space, targets[0], socket.SOCK_DGRAM) as client,
+        new_socket(server_space, targets[0], socket.SOCK_DGRAM) as server,
+    ):
+        client.settimeout(PATIENCE)
+        server.settimeout(PATIENCE)
+        server.bind(("", PORT))
+        for target in targets:
+            client.sendto(b"?", (target, PORT))
+            server.sendto(b"!", server.recvfrom(9)[1])
+            sources.append(client.recvfrom(9)[1][0])
+    return sources
+
+
 def forwarding_node(nodes: Site, world: FakeCluster, name: str, target: tuple[str, str]) -> None:
     """Gives the node its port on ``join`` and the addresses ``NODE``, and forwards ``PORT`` as kube-proxy and portmap do."""
     mac, v4, v6 = next(iter(world.rows("Logical_Switch_Port")[f"node-{name}"]["addresses"])).split()
@@ -132,6 +149,8 @@ async def test_one_port_answers_through_a_node_and_a_nat_gateway_while_an_egress
         for family, (asked, name) in product((0, 1), ways_in):
             in_a_row(partial(echoed, client, asked[family], spaces[name], 4000), f"fragments of {name} at {asked[family]}")
         assert answers(client, external(101)[0]), "a FIP answers pings"
+        both = (NODE[0], external(101)[0])  # the limitation one-socket-two-ways
+        assert repliers(client, both, spaces["far"]) == [NODE[0], NODE[0]]
 
 
 def behind_the_router(nodes: Site) -> str:
