@@ -109,9 +109,9 @@ class Scenario:
 
         async def replace(app: int, node: int) -> None:
             await self.pod(app, node)
-            oldest, *others = layout.pods[app]
-            await self.transact("nb", [layout.endpoints(app, others)])
-            await self.transact("nb", layout.remove(oldest))
+            removal = list(layout.remove(layout.pods[app][0]))
+            await self.transact("nb", [layout.endpoints(app, layout.pods[app])])
+            await self.transact("nb", removal)
 
         began, before = now(), self.rig.cpu()
         async with asyncio.TaskGroup() as group:
