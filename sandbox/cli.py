@@ -376,7 +376,7 @@ def scale(
     squares: Annotated[str, typer.Option(help="Number of nodes, each with a Subnet.")] = "20,50,100",
     policies: Annotated[int, typer.Option(help="Number of NetworkPolicies, and of Services.")] = 500,
     cycles: Annotated[int, typer.Option(help="Number of pods that the soak creates and deletes.")] = 15000,
-    page: Annotated[bool, typer.Option("--page", help="Write the main figures into docs/performance.md.")] = False,
+    page: Annotated[bool, typer.Option("--page", help="Write the main figures into tests/bench/README.md.")] = False,
 ) -> None:
     """Thousands of pods, Subnets, nodes and policies against the real API server and databases: a table, and JSON in the cache."""
     parts = tuple(only.split(","))

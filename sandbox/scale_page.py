@@ -1,4 +1,4 @@
-"""The section of `docs/performance.md` that `./loom bench scale --page` writes: the main figures, and the plots, as Mermaid text."""
+"""The section of `tests/bench/README.md` that `./loom bench scale --page` writes: the main figures, and the plots, as Mermaid text."""
 
 from __future__ import annotations
 
@@ -9,7 +9,7 @@ from typing import Any
 from ovnloom.sandbox.paths import CHECKOUT
 from ovnloom.sandbox.scale import chunks, per_pod, writes
 
-PAGE = CHECKOUT / "docs" / "performance.md"
+PAGE = CHECKOUT / "tests" / "bench" / "README.md"
 BEGIN, END = "<!-- begin: written by ./loom bench scale --page -->", "<!-- end -->"
 # Kube-OVN 1.17 measured with the same driver: pods in one Subnet -> the value.
 REFERENCE_CPU = {500: 9.5, 1000: 11.5, 2000: 16.9, 5000: 29.8}  # ms a pod

@@ -67,7 +67,7 @@ keep() { # keep NAME: blocks until TERM, which ends the daemon. After USR1 it on
   done
 }
 
-use_jemalloc() { # before the exec of a daemon of OVN, which would spend a third of its time in glibc's allocator (docs/performance.md)
+use_jemalloc() { # before the exec of a daemon of OVN, which would spend a third of its time in glibc's allocator (tests/bench/README.md)
   # It does not work with larger pages than it was built for.
   [ -n "$(LD_PRELOAD=libjemalloc.so.2 bash -c : 2>&1)" ] || export LD_PRELOAD=libjemalloc.so.2 MALLOC_CONF=background_thread:true
 }
