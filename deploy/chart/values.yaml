@@ -132,7 +132,7 @@ ovs-ovn:
   limits: {memory: 1000Mi}
   logLevel: info
 kube-ovn-controller:
-  replicas: 0  # 0: two. One of them leads. They run on the nodes with OVN's databases, one on each
+  replicas: 0  # 0: two. One of them leads. They run on the nodes with OVN's databases, at most one on each
   requests: {cpu: 200m, memory: 200Mi}
   limits: {memory: 1Gi}
   logLevel: info
