@@ -232,7 +232,8 @@ class Resolver:
         """The port of another cluster to which the target would send its reply, if any."""
         if question.target.port is None or not self._has_remote_ports:
             return None
-        reached = self.network.ports.get(follow(self.network, self.entering(question.target.port, question.flow.reversed)).port)
+        reply = self.entering(question.target.port, question.flow.reversed)
+        reached = self.network.ports.get(follow(self.network, reply, placement=self.placement).port)
         return reached if reached and reached.type == "remote" else None
 
     @cached_property

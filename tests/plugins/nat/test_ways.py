@@ -9,7 +9,7 @@ import pytest
 
 from ovnloom.cli.plan.plan import plan_changes
 from ovnloom.cli.trace.network import LogicalNetwork
-from ovnloom.cli.trace.walk import Packet, follow, framed
+from ovnloom.cli.trace.walk import Packet, Placement, follow, framed
 from ovnloom.core.base.net import address
 from ovnloom.plugins.nat.agent import NatAgent
 from ovnloom.plugins.nat.model import OVN_EIPS
@@ -46,8 +46,8 @@ def cluster() -> FakeCluster:
 
 def leaves(cluster: FakeCluster, target: str = FAR, source_port: int = 8080, port: str = "a.shop", source: str = A) -> str:
     network = LogicalNetwork(cluster.engine.store)
-    packet = Packet(address(source), address(target), "tcp", 40000, source_port=source_port, inport=port)
-    return follow(network, framed(network, packet)).port.removeprefix("localnet.")
+    packet = Packet(address(source), address(target), "tcp", 40000, source_port=source_port, inport=port, node="n1")
+    return follow(network, framed(network, packet), placement=Placement({"node-n1": "n1"})).port.removeprefix("localnet.")
 
 
 def note(cluster: FakeCluster, name: str) -> str:
