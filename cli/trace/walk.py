@@ -130,7 +130,7 @@ def _flags(residents: frozenset[str]) -> dict[str, int]:
 
 @dataclass(frozen=True, slots=True)
 class Placement:
-    """The node of each port that is bound to one, and of each chassis. If it is empty, everything is on one node."""
+    """The node of each port that is bound to one, and of each chassis. If it is empty, no port is resident and the packet never moves."""
 
     ports: Mapping[str, str] = field(default_factory=dict)
     nodes: Mapping[str, str] = field(default_factory=dict)

@@ -13,6 +13,7 @@ from typing import TYPE_CHECKING, NamedTuple
 from msgspec.structs import replace
 
 from ovnloom.core.base.errors import Invalid
+from ovnloom.core.base.renamed import keep_older_names
 from ovnloom.core.desired.values import AddressRequest
 from ovnloom.core.engine.address_requests import collect_requests
 from ovnloom.core.engine.standby import PreparedLease, Standby
@@ -234,3 +235,10 @@ def _as_recorded(request: AddressRequest, obj: Object, view: View) -> AddressReq
     if ip is None or not ip.addresses or ip.metadata.annotations.get(OWNER_UID) != obj.metadata.uid:
         return None
     return replace(request, subnets=(ip.spec.subnet,), addresses=ip.addresses, mac=ip.spec.mac_address, recorded=True, families=())
+
+
+keep_older_names(
+    __name__,
+    Ask="ovnloom.core.engine.address_requests.Ask",
+    CollectedRequests="ovnloom.core.engine.address_requests.CollectedRequests",
+)

@@ -84,7 +84,11 @@ class ReaderIndex:
     def of_kind(self, what: str) -> set[Key]:
         """All who read anything that begins with *what*. Looks at every read key."""
         read_keys = self._leases if what == "lease" else self._by_read_key
-        return {reader for read_key in read_keys if read_key[0] == what for reader in self.of(read_key)}
+        readers: set[Key] = set()
+        for read_key in read_keys:
+            if read_key[0] == what:
+                readers.update(self.of(read_key))
+        return readers
 
 
 def changed_reads(kind: Kind[T], old: T | None, new: T | None) -> Iterator[ReadKey]:
