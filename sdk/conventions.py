@@ -37,7 +37,7 @@ from ovnloom.sdk import laws, readme
 from ovnloom.sdk.replies import FIRST_EGRESS_PATH
 from ovnloom.sdk.testing import FakeCluster, node, pod
 
-SECTIONS = ("What it does", "Example", "Rows", "Configuration", "Errors")
+SECTIONS = ("What it does", "Example", "Rows", "Configuration", "Errors")  # of a README in the form of 0.3, which needs them all
 SEED, STEPS = 0, 40  # of the laws
 
 
@@ -65,16 +65,25 @@ class Installed:
     @cached_property
     def readme(self) -> str:
         """``README.md`` beside its code, else that of the project."""
-        beside = files(self.package) / "README.md" if self.package else None
+        if text := self._page("README.md"):
+            return text
+        found = next(iter(self.entries.values())).dist
+        return str(found.metadata.json.get("description", "")) if found else ""
+
+    def _page(self, name: str) -> str:
+        """Returns the file *name* beside its code, else that of the project's checkout; nothing if there is neither."""
+        beside = files(self.package) / name if self.package else None
         if beside is not None and beside.is_file():
             return beside.read_text()
         found = next(iter(self.entries.values())).dist
-        if found is None:
-            return ""
-        return _checkout_readme(found) or str(found.metadata.json.get("description", ""))
+        return _checkout_page(found, name) if found else ""
 
     def part(self, section: str) -> str:
-        return readme.sections(self.readme).get(section, "")
+        """Returns a section of the README; nothing if it is left out. The section Rows may be in ``INTERNALS.md`` instead."""
+        found = readme.sections(self.readme)
+        if section == "Rows" and section not in found:
+            found = readme.sections(self._page("INTERNALS.md"))
+        return found.get(section, "")
 
     @cached_property
     def example(self) -> list[dict[str, Any]]:
@@ -132,7 +141,7 @@ def _required(name: str) -> list[str]:
     return [*(further for other in getattr(installed(name).controller, "requires", ()) for further in _required(other)), name]
 
 
-def _checkout_readme(found: Distribution) -> str:
+def _checkout_page(found: Distribution, name: str) -> str:
     """Of a package that was installed with ``pip install -e`` the file as it is now."""
     origin = json.loads(found.read_text("direct_url.json") or "{}")
     if origin.get("dir_info", {}).get("editable"):
@@ -141,7 +150,7 @@ def _checkout_readme(found: Distribution) -> str:
         folder = Path(str(found.locate_file("")))
     else:
         return ""
-    file = folder / "README.md"
+    file = folder / name
     return file.read_text() if file.is_file() else ""
 
 
@@ -152,7 +161,28 @@ Rule: TypeAlias = Callable[[Installed], Faults]
 
 
 def readme_has_its_sections(plugin: Installed) -> Faults:
-    """The README starts with the plugin's name and has the sections What it does, Example, Rows, Configuration and Errors."""
+    """The README starts with a title, an introduction that names the plugin in backticks, and the section Example. No section is empty.
+
+    A README with a section What it does has the form of 0.3: its title is the plugin's name, and it has the sections Example, Rows,
+    Configuration and Errors, in any order.
+    """
+    found = readme.sections(plugin.readme)
+    if "What it does" in found:
+        yield from _former_form_faults(plugin)
+        return
+    title, _, below = plugin.readme.partition("\n")
+    if not title.startswith("# "):
+        yield f"its first line must be a title, such as '# Rate limits', not {title[:60]!r}"
+    introduction = f"\n{below}".partition("\n## ")[0]
+    if f"`{plugin.name}`" not in introduction:
+        yield f"the text below the title must say what the plugin is for, and name it: `{plugin.name}`"
+    if next(iter(found), "") != "Example":
+        yield "its first section must be ## Example"
+    if empty := [section for section, text in found.items() if not text.strip()]:
+        yield f"these sections are empty: {', '.join(f'## {section}' for section in empty)}"
+
+
+def _former_form_faults(plugin: Installed) -> Faults:
     if not plugin.readme.startswith(f"# {plugin.name}\n"):
         yield f"its first line must be '# {plugin.name}', not {plugin.readme.partition(chr(10))[0][:60]!r}"
     found = readme.sections(plugin.readme)
@@ -163,14 +193,14 @@ def readme_has_its_sections(plugin: Installed) -> Faults:
 def example_gives_the_rows(plugin: Installed) -> Faults:
     """The objects of the section Example are valid, and make the rows that the section Rows lists, of all its tables.
 
-    A line of Rows is ``- `Table` `natural key`: what it is for``. That may be a row of another plugin which this one adds something to. A
-    plugin that does neither says ``None.``
+    Rows is a section of the README or of ``INTERNALS.md``. A line of it is ``- `Table` `natural key`: what it is for``. That may be a row
+    of another plugin which this one adds something to. A plugin that does neither leaves the section out, or says ``None.``
     """
     section = plugin.part("Rows")
-    if section.strip() == "None.":
+    if section.strip() in ("", "None."):
         tables = _owned_tables(plugin.cluster(*plugin.example), plugin.name)
         if tables:
-            yield f"the section Rows says None., but the plugin makes rows of {', '.join(sorted(tables))}"
+            yield f"the section Rows is missing or says None., but the plugin makes rows of {', '.join(sorted(tables))}"
         return
     listed = _listed_rows(section)
     if not listed:
@@ -241,13 +271,14 @@ def _owner(cluster: FakeCluster, table: str, key: str) -> str | None:
 def errors_are_said(plugin: Installed) -> Faults:
     """The section Errors has a table with the columns Change and Message: a change of the example, and what its author is then told.
 
-    A plugin without ``validate`` and ``address_request`` may say ``None.``
+    A plugin without ``validate`` and ``address_request`` may leave the section out, or say ``None.``
     """
-    if plugin.part("Errors").strip().startswith("None"):
+    section = plugin.part("Errors").strip()
+    if not section or section.startswith("None"):
         if plugin.controller and (hooks := {"validate", "address_request"} & vars(plugin.controller).keys()):
-            yield f"the section Errors says None., but the plugin has {' and '.join(sorted(hooks))}"
+            yield f"the section Errors is missing or says None., but the plugin has {' and '.join(sorted(hooks))}"
         return
-    heading, *changes = readme.table(plugin.part("Errors")) or [[]]
+    heading, *changes = readme.table(section) or [[]]
     if heading not in (["Change", "Message"], ["Change", "Sentence"]) or not changes:  # the second is the older heading
         yield "the section Errors needs a table: | Change | Message |"
         return
@@ -278,7 +309,10 @@ def changed(documents: Iterable[dict[str, Any]], change: Mapping[str, Any]) -> l
 
 
 def configuration_is_complete(plugin: Installed) -> Faults:
-    """The section Configuration has a table with every key, its default and its meaning, or says ``None.``"""
+    """The section Configuration has a table with every key, its default and its meaning.
+
+    A plugin without settings leaves the section out, or says ``None.``
+    """
     models = {side.config_class for side in plugin.sides.values()}
     if len(models) > 1:
         yield "the controller's side and the nodes' side get the same section of the configuration: give both the same config_class"
@@ -289,8 +323,8 @@ def configuration_is_complete(plugin: Installed) -> Faults:
 def settings_faults(markdown: str, model: type[Settings]) -> Faults:
     """What the first table of *markdown* does not say of the keys of *model*, or says otherwise."""
     if not model.model_fields:
-        if markdown.strip() != "None.":
-            yield "the plugin has no settings: say None."
+        if markdown.strip() not in ("", "None."):
+            yield "the plugin has no settings: leave the section Configuration out"
         return
     heading, *rows = readme.table(markdown) or [[]]
     if heading[:2] != ["Key", "Default"]:

@@ -142,7 +142,8 @@ def test_the_configuration_page_is_complete(tmp_path: Path) -> None:
     default = ", ".join(str(name) for name in Config().plugins)
     assert f"`[{default}]`" in sections["plugins"]
     for name in repository.plugins():
-        assert f"[{name}](../plugins/{name}/README.md#configuration)" in sections["plugins"]
+        anchor = "#configuration" if (repository.PLUGINS / name / "settings.py").exists() else ""
+        assert f"[{name}](../plugins/{name}/README.md{anchor})" in sections["plugins"]
     for block in repository.blocks(repository.text("docs/configuration.md"), "yaml"):
         file = tmp_path / "ovnloom.yaml"
         file.write_text(block)

@@ -20,7 +20,7 @@ from tests.thorough import FULL
 
 STANDARD = {
     "__init__.py", "plugin.py", "model.py", "rows.py", "validate.py", "settings.py", "agent.py", "commands.py", "metrics.py", "fields.py",
-    "driver.py", "rbac.yaml", "admission.yaml", "manifests.yaml", "README.md", "crds",
+    "driver.py", "rbac.yaml", "admission.yaml", "manifests.yaml", "README.md", "INTERNALS.md", "crds",
 }  # fmt: skip
 PLUGINS = repository.plugins()
 every_plugin = pytest.mark.parametrize("name", PLUGINS)
@@ -59,8 +59,9 @@ def plugin_class(group: str, name: str) -> type[Plugin]:
     return found
 
 
-def readme(name: str) -> str:
-    return repository.text(f"plugins/{name}/README.md")
+def pages(name: str) -> str:
+    """Returns the plugin's README and INTERNALS.md."""
+    return "\n".join(page.read_text() for page in sorted((repository.PLUGINS / name).glob("*.md")))
 
 
 def test_folders_are_entry_points_are_layers() -> None:
@@ -80,7 +81,7 @@ def test_files(name: str) -> None:
     held = {path.name for path in folder.iterdir() if path.name != "__pycache__"}
     assert {"__init__.py", "plugin.py", "README.md"} <= held
     for further in held - STANDARD:  # parts of rows.py or model.py that fill a file; the reader is told what is in them
-        assert f"`{further}`" in readme(name), f"{further} is not a standard name, and the README does not say what it is for"
+        assert f"`{further}`" in pages(name), f"{further} is not a standard name, and INTERNALS.md does not say what it is for"
     has_settings = plugin_class(CONTROLLER, name).config_class is not NoSettings
     assert ("settings.py" in held) == has_settings
 

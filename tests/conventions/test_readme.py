@@ -15,6 +15,7 @@ from tests.conventions import repository
 
 README = repository.text("README.md")
 TELLING = ["README.md", "CONTRIBUTING.md", "docs/configuration.md", "docs/following-a-pod.md", "docs/ipam.md", "changelog.d/README.md"]
+PLUGIN_PAGES = [str(path) for path in repository.files() if path.match("plugins/*/*.md")]
 
 
 def test_the_plugin_of_the_readme_runs(monkeypatch: pytest.MonkeyPatch) -> None:
@@ -36,7 +37,7 @@ def spans(markdown: str) -> str:
     return "\n".join([*re.findall(r"`([^`\n]+)`", text), *repository.blocks(markdown, "sh")])
 
 
-@pytest.mark.parametrize("page", [*TELLING, *(f"plugins/{name}/README.md" for name in repository.plugins())])
+@pytest.mark.parametrize("page", [*TELLING, *PLUGIN_PAGES])
 def test_commands_exist(page: str) -> None:
     text = spans(repository.text(page))
     assert set(re.findall(r"\./loom ([a-z]+)", text)) <= commands(loom)
