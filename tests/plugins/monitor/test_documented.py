@@ -7,5 +7,5 @@ from tests.conventions import repository
 
 
 def test_every_metric_is_on_the_page() -> None:
-    table = repository.table(repository.sections(repository.text("docs/metrics.md"))["Of OVN"])
+    table = repository.table(repository.sections(repository.text("docs/metrics.md"))["OVN metrics"])
     assert [repository.code(row[0]) for row in table[1:]] == list(DESCRIPTIONS)
