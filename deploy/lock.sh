@@ -12,3 +12,5 @@ python3 -c 'import tomllib; print(*tomllib.load(open("pyproject.toml", "rb"))["p
   subset - --output-file sandbox/locks/cluster.txt
 # What tests in a guest need, beside the packages of the image.
 printf '%s\n' hypothesis pytest pytest-asyncio pytest-xdist rich | subset - --output-file sandbox/locks/guest.txt
+# What `./loom docs` needs. It has an environment of its own.
+printf '%s\n' markdown-it-py pygments zensical | subset - --output-file sandbox/locks/manual.txt "$@"

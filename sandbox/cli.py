@@ -26,6 +26,7 @@ from ovnloom.sandbox.command import CommandFailed
 from ovnloom.sandbox.container import Machine
 from ovnloom.sandbox.download import NotPublished
 from ovnloom.sandbox.host import NotReady, require
+from ovnloom.sandbox.manual import tools as manual
 from ovnloom.sandbox.paths import default_cache
 from ovnloom.sandbox.phases import Run
 from ovnloom.sandbox.plan import GATEWAY, OUTSIDE, VLANS, BadPlan, Kernel, Options, Plan, Proxy, Stack, load_plan, make_plan
@@ -151,6 +152,22 @@ def web_command() -> None:
     require(Board(), install=True, more=web.PROGRAMS)
     for name, text in web.built(default_cache()).items():
         (web.STATIC / name).write_text(text)
+
+
+@app.command()
+def docs(
+    serve: Annotated[bool, typer.Option("--serve", help="Then serve it on 127.0.0.1 until Ctrl-C.")] = False,
+    port: Annotated[int, typer.Option(min=0, max=65535, help="The port for --serve; 0 takes a free one.")] = 8000,
+    url: Annotated[str, typer.Option(help="Where the site will be published.")] = "",
+    source_url: Annotated[str, typer.Option(help="Where the checkout's files can be read. Without it, links to them are text.")] = "",
+) -> None:
+    """Builds the manual as a site, in build/site. Fails for a broken link, and for a page that docs/README.md does not list."""
+    manual.build(default_cache(), manual.OUTPUT, url=url, source_url=source_url)
+    print(f"the site is in {manual.OUTPUT}")
+    if serve:
+        with manual.server(manual.OUTPUT, port) as server:
+            print(f"http://127.0.0.1:{server.server_port}/", flush=True)
+            server.serve_forever()
 
 
 @app.command(name="release")

@@ -122,3 +122,26 @@ jobs:
           for image in dist/*.oci.tar; do buildah manifest add ovnloom "oci-archive:$image"; done
           buildah manifest push --all ovnloom "docker://ghcr.io/${GITHUB_REPOSITORY_OWNER,,}/ovnloom:${GITHUB_REF_NAME#v}"
           awk '/^## /{ n++; next } n == 1' CHANGELOG.md | gh release create "$GITHUB_REF_NAME" --notes-file - dist/*
+
+  site:
+    needs: release
+    runs-on: ubuntu-24.04
+    permissions: {contents: read, pages: read}
+    steps:
+      - uses: actions/checkout@v5
+        with: {persist-credentials: false}
+      - id: pages
+        uses: actions/configure-pages@v5
+      - run: ./loom docs --url "$SITE_URL/" --source-url "$GITHUB_SERVER_URL/$GITHUB_REPOSITORY/blob/$GITHUB_REF_NAME"
+        env: {SITE_URL: "${{ steps.pages.outputs.base_url }}"}
+      - uses: actions/upload-pages-artifact@v4
+        with: {path: build/site}
+
+  publish-site:  # apart from the build, so that the site's tools run without the right to publish
+    needs: site
+    runs-on: ubuntu-24.04
+    permissions: {pages: write, id-token: write}
+    environment: {name: github-pages, url: "${{ steps.deployment.outputs.page_url }}"}
+    steps:
+      - id: deployment
+        uses: actions/deploy-pages@v4

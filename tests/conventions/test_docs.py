@@ -11,6 +11,7 @@ import pytest
 from ovnloom.core import config
 from ovnloom.core.config import ClusterConfig, Config
 from ovnloom.core.plugin_host import loading, plugins
+from ovnloom.sandbox.manual import contents, generate
 from ovnloom.sdk.conventions import settings_faults
 from tests.conventions import repository, rules
 from tests.e2e.paths import limitations
@@ -85,12 +86,8 @@ def test_the_tree_of_the_architecture_is_complete() -> None:
         assert re.search(rf"(?m)^{part}/", drawing), part
 
 
-def test_the_index_has_each_page_once() -> None:
-    listed = [(Path("docs") / target).resolve() for target in re.findall(r"\]\(([^)#]+)\)", repository.text("docs/README.md"))]
-    pages = [page for page in PAGES if page.parent == Path("docs") or (page.parts[0] == "plugins" and page.name == "README.md")]
-    missing = {page for page in pages if page.resolve() not in listed} - {Path("docs/README.md")}
-    assert not missing, f"docs/README.md does not list {', '.join(map(str, missing))}"
-    assert len(set(listed)) == len(listed), "docs/README.md lists a page twice"
+def test_the_index_has_each_page_once_and_the_site_no_broken_link(tmp_path: Path) -> None:
+    generate.stage(repository.ROOT, contents.read(repository.ROOT), tmp_path)
 
 
 def test_decisions_are_numbered() -> None:

@@ -33,6 +33,13 @@ def test_the_image_has_the_versions_that_are_tested() -> None:
     assert {canonicalize_name(Requirement(text).name) for text in PROJECT["dependencies"]} <= of_image.keys()
 
 
+def test_the_site_is_rendered_by_the_versions_that_are_tested() -> None:
+    of_site = locked("sandbox/locks/manual.txt")
+    assert "zensical" in of_site.keys() - LOCKED.keys()
+    for name in ("markdown-it-py", "pygments"):  # the tests have them through rich
+        assert of_site[name] == LOCKED[name], "run deploy/lock.sh"
+
+
 def test_each_dependency_is_locked_within_its_bounds() -> None:
     extras = PROJECT["optional-dependencies"]
     for requirement in map(Requirement, (*PROJECT["dependencies"], *extras["sandbox"], *extras["dev"])):

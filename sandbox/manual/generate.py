@@ -1,0 +1,112 @@
+"""Writes the site with Zensical. ``tools.build`` runs this module in the environment of ``sandbox/locks/manual.txt``."""
+
+from __future__ import annotations
+
+import argparse
+import json
+import posixpath
+import shutil
+import subprocess
+import sys
+import tempfile
+from collections.abc import Mapping
+from pathlib import Path
+
+from ovnloom.sandbox.manual import contents, pages
+from ovnloom.sandbox.manual.contents import Section
+
+HERE = Path(__file__).resolve().parent
+# They name every topic, and would push the pages about it down the list of results.
+NOT_SEARCHED = ("CHANGELOG.md", "docs/README.md", "docs/sdk-advanced.md")
+SEARCH_EXCLUDED = "---\nsearch: {exclude: true}\n---\n\n"
+
+
+class BrokenManual(Exception):
+    """The message has a line for each fault."""
+
+
+def folder_page(root: Path, section: Section) -> str:
+    """Returns a page that lists those of a folder, as a Git host does."""
+    lines = [f"# {section.title}\n"]
+    for page in section.pages():
+        lines.append(f"- [{contents.title_of(root / page)}]({posixpath.relpath(page, section.folder)})")
+    return "\n".join(lines)
+
+
+def navigation(root: Path, section: Section) -> list[Mapping[str, object]]:
+    """Returns Zensical's ``nav``. A page has the title of its first heading."""
+    items: list[Mapping[str, object]] = [{"Overview": f"{section.folder}/README.md"}] if section.folder else []
+    for entry in section.entries:
+        if isinstance(entry, Section):
+            items.append({entry.title: navigation(root, entry)})
+        else:
+            items.append({contents.title_of(root / entry).replace("`", ""): entry})
+    return items
+
+
+def stage(root: Path, manual: Section, staged: Path, source_url: str = "") -> None:
+    """Writes the pages of *manual* and their pictures into *staged*, under their paths in *root*. Raises ``BrokenManual``."""
+    if faults := list(contents.faults(root, manual)):
+        raise BrokenManual("\n".join(faults))
+    written = {path: (root / path).read_text() for path in manual.pages()}
+    listings = {f"{section.folder}/README.md": folder_page(root, section) for section in manual.folders()}
+    parsed = {path: pages.parse(path, markdown) for path, markdown in (written | listings).items()}
+    links = pages.Links(root, parsed, source_url.rstrip("/"))
+    for path, page in parsed.items():
+        links.rewrite(page)
+        front_matter = SEARCH_EXCLUDED if path in NOT_SEARCHED or path in listings else ""
+        _write(staged / path, (front_matter + pages.for_zensical(page)).encode())
+    if links.faults:
+        raise BrokenManual("\n".join(links.faults))
+    for path in links.files:
+        _write(staged / path, (root / path).read_bytes())
+
+
+def _write(path: Path, content: bytes) -> None:
+    path.parent.mkdir(parents=True, exist_ok=True)
+    path.write_bytes(content)
+
+
+def order_search_index(index: Path, manual: Section) -> None:
+    """Sorts *index* like the navigation. Equal matches are shown in its order, so pages for users come before those for contributors."""
+    places = {page.removesuffix("README.md").removesuffix(".md").rstrip("/"): place for place, page in enumerate(manual.pages())}
+    content = json.loads(index.read_text())
+    content["items"].sort(key=lambda item: places[item["location"].partition("#")[0].rstrip("/")])
+    index.write_text(json.dumps(content, separators=(",", ":")))
+
+
+def generate(root: Path, output: Path, mermaid: Path, url: str, source_url: str) -> None:
+    """Replaces *output* with the site. Raises ``BrokenManual``."""
+    manual = contents.read(root)
+    with tempfile.TemporaryDirectory() as folder:
+        project = Path(folder)
+        staged = project / "pages"
+        stage(root, manual, staged, source_url)
+        shutil.copytree(mermaid, (staged / pages.MERMAID).parent)
+        shutil.copy(HERE / "style.css", staged / "assets")
+        settings = (HERE / "zensical.yaml").read_text() + f"nav: {json.dumps(navigation(root, manual))}\n"
+        if url:
+            settings += f"site_url: {json.dumps(url)}\n"
+        (project / "mkdocs.yml").write_text(settings)
+        done = subprocess.run([sys.executable, "-m", "zensical", "build", "--strict"], cwd=project, capture_output=True, text=True)
+        if done.returncode:
+            raise BrokenManual(done.stdout + done.stderr)
+        order_search_index(project / "site/search.json", manual)
+        shutil.rmtree(output, ignore_errors=True)
+        shutil.copytree(project / "site", output)
+
+
+def main() -> None:
+    parser = argparse.ArgumentParser()
+    for name in ("root", "output", "mermaid"):
+        parser.add_argument(name, type=Path)
+    for name in ("--url", "--source-url"):
+        parser.add_argument(name, default="")
+    try:
+        generate(**vars(parser.parse_args()))
+    except BrokenManual as error:
+        sys.exit(str(error))
+
+
+if __name__ == "__main__":
+    main()
