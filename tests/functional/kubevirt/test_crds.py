@@ -85,9 +85,11 @@ def test_what_the_tests_write_is_valid(api: ApiServer) -> None:
 
 def test_the_machines_of_the_manual_are_valid(api: ApiServer) -> None:
     page = PAGE.read_text()
-    machine, more_interfaces = (yaml.safe_load(text) for text in re.findall(r"```yaml\n(.*?)```", page, re.DOTALL))
+    machine, _external, public, more_interfaces = re.findall(r"```yaml\n(.*?)```", page, re.DOTALL)
+    [server] = (obj for obj in yaml.safe_load_all(public) if obj["kind"] == "VirtualMachine")
+    assert crds.create(api, server)["spec"] == server["spec"]
     [managed_tap] = map(yaml.safe_load, re.findall(r"`(\{name: default, binding: .*?)`", page))
     with_tap = {"spec": {"template": {"spec": {"domain": {"devices": {"interfaces": [managed_tap]}}}}}}
-    for number, change in enumerate(({}, more_interfaces, with_tap)):
-        manifest: Manifest = merged(merged(machine, change), {"metadata": {"name": f"manual-{number}"}})
+    for number, change in enumerate(({}, yaml.safe_load(more_interfaces), with_tap)):
+        manifest: Manifest = merged(merged(yaml.safe_load(machine), change), {"metadata": {"name": f"manual-{number}"}})
         assert crds.create(api, manifest)["spec"] == manifest["spec"]

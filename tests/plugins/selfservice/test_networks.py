@@ -25,6 +25,7 @@ from ovnloom.sdk import PODS, SUBNETS, VPCS, Kind
 from ovnloom.sdk.names import LOGICAL_SWITCH
 from ovnloom.sdk.simulation.dry_run import plain
 from ovnloom.sdk.testing import FakeCluster, pod
+from tests.conventions import repository
 from tests.copies import built_once
 from tests.plugins.vpc.objects import Manifest, gateway, manifest, physical
 
@@ -169,6 +170,16 @@ def test_a_public_address_follows_a_virtual_machine() -> None:
     cluster.delete(PODS, "first", "shop")
     cluster.apply(pod("other", "shop"), pod("second", "shop", ownerReferences=[owner]))
     assert ready(cluster, PUBLIC_ADDRESSES, "web", "shop") == (True, "") and nat(cluster) == rules
+
+
+def test_the_manual_gives_a_virtual_machine_a_public_address() -> None:
+    _, external, server, _ = repository.blocks(repository.text("docs/kubevirt.md"), "yaml")
+    owner = {"apiVersion": "kubevirt.io/v1", "kind": "VirtualMachineInstance", "name": "server", "uid": "run", "controller": True}
+    cluster = FakeCluster(*load(CONTROLLER, Config()).plugins, SelfServicePlugin)
+    cluster.apply(gateway(1), {"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": "default"}}, external)
+    cluster.apply(server, pod("launcher", annotations={NETWORK: "main"}, ownerReferences=[owner]))
+    assert ready(cluster, PUBLIC_ADDRESSES, "server", "default") == (True, "")
+    assert ("dnat_and_snat", status(cluster, PUBLIC_ADDRESSES, "server", "default")["addresses"], "10.200.0.2") in nat(cluster)
 
 
 def test_a_public_address_leads_to_no_pod_of_the_default_network() -> None:
