@@ -136,6 +136,7 @@ MODULES = {
     "Open vSwitch in a node driver: `ovnloom.sdk.switch`": "switch",
     "Raw netlink: `ovnloom.sdk.netlink`": "netlink",
     "Announcements of addresses: `ovnloom.sdk.frames`": "frames",
+    "DNS responses: `ovnloom.sdk.dns`": "dns",
     "OpenFlow in a node worker: `ovnloom.sdk.openflow`": "openflow",
     "Changes of a bridge's flows: `ovnloom.sdk.flow_monitor`": "flow_monitor",
     "Where OVN's stages are in a bridge: `ovnloom.sdk.pipeline`": "pipeline",

@@ -161,6 +161,7 @@ REMEMBERED_ADDRESS = {4: "reg4", 6: "xxreg1"}  # the backend that the table lb_a
 LB_PORT = "reg2"  # in the lower half, the port of that backend. After load balancing it is that of the VIP
 FREE_IN_EGRESS = "reg7"
 ACL_VERDICT = "reg8"  # of a switch
+ACL_TIER_SHIFT = 30  # in ACL_VERDICT, the two bits of the tier that is evaluated
 ECMP = "reg8"  # of a router: the group, and in the upper half its member
 INPORT_MAC = "xxreg0"  # of a router, from its first stage on
 INPORT_MAC_SHIFT = 64
@@ -179,6 +180,8 @@ HAIRPIN = 1 << 6
 DROP_IF_DENIED = 1 << 9
 BLOCK_IF_DENIED = 1 << 10  # also marks the connection
 HAIRPIN_REPLY = 1 << 12
+DOMAINS_LOOKED_UP = {1: 1 << 28, 2: 1 << 29, 3: 1 << 30}  # ours, by the tier of ACLs
+AUDIT_PASS = 1 << 31  # ours: a copy of a packet, for which audited policies count
 
 # In SESSION_BITS
 KNOWN_SESSION = 1 << 6
@@ -190,6 +193,7 @@ HAIRPIN_FOUND = 1 << 7  # the answer of the tables lb_hairpin and lb_hairpin_rep
 SESSION_FOUND = 1 << 14  # the answer of the table lb_affinity
 FREE_FLAGS = (1 << 25, 1 << 26, 1 << 27)
 
+ACL_LABEL_SHIFT = 96  # in ct_label, the label of the ACL that has admitted the connection
 BALANCED = 1 << 1  # in ct_mark: a load balancer has translated the connection
 EGRESS_STAGES_THAT_TRACK = 5  # no later stage of a switch or router recirculates
 ACL_PRIORITIES = range(1000, 33768)  # of the flows of ACLs
@@ -198,6 +202,8 @@ ARP_WITHOUT_ROUTERS_PRIORITY = 72  # in ls_in_l2_lkup of a switch with broadcast
 ADVERTISE_NEIGHBOR = 3  # the opcode of the action nd_na
 
 # Tables that OVN does not use. deploy/image/scripts/flows.py has 250.
+AUDIT_TABLES = (235, 236)
+DOMAINS_TABLE = 237
 MOVED_NEIGHBOURS_TABLE = 238
 NEIGHBOUR_REQUESTS_TABLE = 239
 FRAGMENTS_TABLE = 240
