@@ -1,4 +1,4 @@
-"""The faults of OVN 26.03.1 (docs/requirements.md) do no harm. With a release that lacks one, its test passes all the same."""
+"""The faults of OVN 26.03.1 (docs/reliability.md) do no harm. With a release that lacks one, its test passes all the same."""
 
 from __future__ import annotations
 
