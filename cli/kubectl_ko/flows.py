@@ -27,7 +27,7 @@ def flows(cluster: Cluster, words: list[str]) -> None:
     parser.add_argument("-n", "--namespace", help="one end is in this Namespace; default: all that you may see")
     parser.add_argument("-A", "--all-namespaces", dest="namespace", action="store_const", const=None, help="the default")
     parser.add_argument("--pod", metavar="[[KIND/]NAMESPACE/]NAME", help="one end is this Pod, workload, machine or Service")
-    parser.add_argument("--verdict", choices=("allowed", "dropped", "sent"), type=str.lower)
+    parser.add_argument("--verdict", choices=("allowed", "dropped", "audited", "sent"), type=str.lower, help="audited: would be dropped")
     parser.add_argument("--port", type=int, help="of the destination or its Service")
     parser.add_argument("--since", type=duration, help="such as 30s or 2h; default: 5m, or only new flows with --follow")
     parser.add_argument("--limit", type=int, default=1000, help="show only so many of the latest; default: 1000")
@@ -76,21 +76,26 @@ def flow_line(flow: Mapping[str, Any]) -> str:
     port = f"{flow['port']}/{flow['protocol']}" if flow["port"] else flow["protocol"]
     port += "6" if ":" in flow["source"]["address"] and flow["protocol"].isalpha() else ""
     service = f" via {endpoint_name(flow['service'])}:{flow['servicePort']}" if "service" in flow else ""
-    rules = [rule_name(rule) for rule in flow.get("rules", ()) if (rule["action"] == "allow") != (flow["verdict"] == "dropped")]
+    is_denied = flow["verdict"] in ("dropped", "audited")
+    rules = [rule_name(rule) for rule in flow.get("rules", ()) if (rule["action"] == "allow") != is_denied]
     why = ", ".join(rules) or flow.get("reason") or ("its arrival was not seen" if flow["verdict"] == "sent" else "")
+    if flow["verdict"] == "audited":
+        why = f"would be dropped by {why}"
     ends = f"{endpoint_name(flow['source'])} -> {endpoint_name(flow['destination'])}"
     count = f" ({flow['count']} times)" if flow["count"] > 1 else ""
     return f"{datetime.fromtimestamp(flow['time']):%H:%M:%S}  {flow['verdict']:7}  {ends} {port}{service}{count}  {why}".rstrip()
 
 
 def endpoint_name(endpoint: Mapping[str, str]) -> str:
+    if "domain" in endpoint:
+        return f"{endpoint['domain']} ({endpoint['address']})"
     prefix = {"Service": "svc", "Node": "node"}.get(endpoint["kind"])
     return "/".join(filter(None, (prefix, endpoint.get("namespace"), endpoint["name"]))) if "name" in endpoint else endpoint["address"]
 
 
 def rule_name(rule: Mapping[str, Any]) -> str:
     name = "/".join(filter(None, (rule.get("namespace"), rule.get("name"))))
-    text = " ".join(filter(None, (rule["kind"], name, rule.get("field"))))
+    text = " ".join(filter(None, (rule["kind"], name, rule.get("domain") or rule.get("field"))))
     return f"{text}: no {rule['direction']} rule allows it" if rule.get("isolation") else text
 
 

@@ -94,16 +94,22 @@ class FlowsApi:
         return await self._api.stream(request, lines())
 
     async def totals(self, request: web.Request) -> web.StreamResponse:
-        """Between Namespaces. An end outside of them is named by its kind."""
+        """Between Namespaces. An end outside of them is named by its kind. ``audited`` is the part of ``count`` that would be dropped."""
 
         async def answer() -> object:
             query, rights = await self._asked(request)
             counts = Counter[tuple[str, str, bool]]()
+            audited = Counter[tuple[str, str, bool]]()
             for flow in query.select(self._collector.connections, rights):
                 source, destination = (end.namespace or end.kind for end in (flow.source, flow.destination))
-                counts[source, destination, flow.verdict == "dropped"] += flow.count
-            largest = heapq.nlargest(query.limit, counts, key=lambda key: (key[2], counts[key]))
-            items = [{"source": key[0], "destination": key[1], "dropped": key[2], "count": counts[key]} for key in largest]
+                key = source, destination, flow.verdict == "dropped"
+                counts[key] += flow.count
+                audited[key] += flow.count if flow.verdict == "audited" else 0
+            largest = heapq.nlargest(query.limit, counts, key=lambda key: (key[2], audited[key], counts[key]))
+            items = [
+                {"source": key[0], "destination": key[1], "dropped": key[2], "count": counts[key], "audited": audited[key]}
+                for key in largest
+            ]
             return {"items": items, "omitted": len(counts) - len(items), "warnings": self._warnings(rights)}
 
         return await self._api.live(request, answer, self._collector.changes)

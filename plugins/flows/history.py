@@ -11,6 +11,7 @@ from ovnloom.plugins.flows.model import Flow
 
 HOLD = 0.3  # seconds that a verdict waits for the sender's sample, which knows the Service and the egress rule
 PATIENCE = 2.0  # seconds that the sender's sample waits for a verdict
+MAX_ADDRESSES = 32  # of a domain, in one flow
 
 
 class Join:
@@ -34,7 +35,7 @@ class Join:
         for seconds, flows in self._waiting.items():
             while flows and abs(now - flows[0].time) >= seconds:  # the clock may have been set back
                 if joined := self._joined(flows.popleft()):
-                    yield joined
+                    yield _with_audit(joined)
         for latest in (self._departures, self._verdicts):
             while latest and abs(now - next(iter(latest.values())).time) > 3 * PATIENCE:
                 latest.popitem(last=False)
@@ -47,7 +48,26 @@ class Join:
             return None
         if any(rule.direction == "egress" for rule in flow.rules):  # it never left
             return flow
-        return replace(flow, rules=other.rules + flow.rules, service=other.service, service_port=other.service_port)
+        destination = other.destination if other.destination.domain else flow.destination
+        return replace(
+            flow, destination=destination, rules=other.rules + flow.rules, service=other.service, service_port=other.service_port
+        )
+
+
+def _with_audit(flow: Flow) -> Flow:
+    """Gives *flow* the verdict ``audited`` if a rule would drop it, unless it was really dropped."""
+    if not any(rule.audited for rule in flow.rules):
+        return flow
+    if flow.verdict == "dropped":
+        return replace(flow, rules=tuple(rule for rule in flow.rules if not rule.audited))
+    return replace(flow, verdict="audited", reason="policy", rules=tuple(rule for rule in flow.rules if rule.audited))
+
+
+def _addresses(earlier: Flow, flow: Flow) -> tuple[str, ...]:
+    """Returns the latest addresses of the domain of both flows; none if there is only one."""
+    latest = flow.destination.address
+    others = [address for address in earlier.addresses or (earlier.destination.address,) if address != latest]
+    return (*others, latest)[-MAX_ADDRESSES:] if others else ()
 
 
 class History:
@@ -71,7 +91,8 @@ class History:
             del flows[sent]
             self._length -= 1
         if earlier := flows.pop(key, None):
-            flow = replace(flow, first=earlier.first, count=earlier.count + flow.count)
+            addresses = _addresses(earlier, flow) if flow.destination.domain else ()
+            flow = replace(flow, first=earlier.first, count=earlier.count + flow.count, addresses=addresses)
         flows[key] = flow
         self._length += earlier is None
         if self._length > self._size:

@@ -10,7 +10,8 @@ from msgspec.structs import replace
 
 from ovnloom.sdk.aggregation import Rights
 
-Verdict = Literal["allowed", "dropped", "sent"]
+Verdict = Literal["allowed", "dropped", "sent", "audited"]
+DENIED = ("dropped", "audited")
 _ADMIN = "policy.networking.k8s.io"
 NAMESPACED = {"Service": "services", "NetworkPolicy": "networkpolicies.networking.k8s.io"}
 CLUSTER_SCOPED = {
@@ -29,6 +30,7 @@ class Endpoint(msgspec.Struct, frozen=True, omit_defaults=True, gc=False):
     """*kind* is Pod, Service, Node or Address. It has no *name* if the viewer may not know it.
 
     *network* is that of a secondary interface. *shared*: the Pod holds the address beside its own, such as that of a Vip.
+    *domain* is the DNS name by which the source of the flow has looked up an Address.
     """
 
     kind: str
@@ -38,10 +40,13 @@ class Endpoint(msgspec.Struct, frozen=True, omit_defaults=True, gc=False):
     workload: str = ""
     network: str = ""
     shared: bool = False
+    domain: str = ""
 
     @property
     def group(self) -> tuple[str, ...]:
-        """The same for all Pods of a workload."""
+        """The same for all Pods of a workload, and for all addresses of a domain."""
+        if self.domain:
+            return self.kind, self.domain
         return (
             (self.kind, self.namespace, self.workload or self.name, self.network)
             if self.namespace and not self.shared
@@ -58,11 +63,16 @@ class Endpoint(msgspec.Struct, frozen=True, omit_defaults=True, gc=False):
     def __str__(self) -> str:
         if self.kind == "Pod" and self.name:
             return f"{self.namespace}/{self.workload}"
-        return f"svc/{self.namespace}/{self.name}" if self.namespace else f"node/{self.name}" if self.name else self.address
+        if self.namespace:
+            return f"svc/{self.namespace}/{self.name}"
+        return f"node/{self.name}" if self.name else self.domain or self.address
 
 
 class Rule(msgspec.Struct, frozen=True, omit_defaults=True, gc=False):
-    """The object whose row decided. *field* is where it has the rule; *isolation*: it selects the Pod, and no rule allows the flow."""
+    """The object whose row decided. *field* is where it has the rule; *isolation*: it selects the Pod, and no rule allows the flow.
+
+    *audited*: it would drop the flow if the audited policies were enforced. *domain* is its entry in ``ovnloom.io/egress-domains``.
+    """
 
     kind: str
     direction: str
@@ -72,17 +82,20 @@ class Rule(msgspec.Struct, frozen=True, omit_defaults=True, gc=False):
     field: str = ""
     isolation: bool = False
     match: str = ""
+    audited: bool = False
+    domain: str = ""
 
     def seen_with(self, rights: Rights) -> Rule:
         if rights.may_list(RESOURCES.get(self.kind, ""), self.namespace):
             return self if rights.everything else replace(self, match="")
-        return Rule(self.kind, self.direction, self.action, isolation=self.isolation)
+        return Rule(self.kind, self.direction, self.action, isolation=self.isolation, audited=self.audited)
 
 
 class Flow(msgspec.Struct, frozen=True, omit_defaults=True, rename="camel", gc=False):
     """*count* packets between the times *first* and *time*: first packets of connections, or dropped ones.
 
     *local*: the source is the node of the destination, which no policy keeps out; or this is a reply to it that came too late.
+    *addresses* are the latest ones of the destination's domain, if it had several.
     """
 
     time: float
@@ -98,6 +111,7 @@ class Flow(msgspec.Struct, frozen=True, omit_defaults=True, rename="camel", gc=F
     service: Endpoint | None = None
     service_port: int = 0
     local: bool = False
+    addresses: tuple[str, ...] = ()
 
     @property
     def path(self) -> Hashable:
@@ -106,12 +120,18 @@ class Flow(msgspec.Struct, frozen=True, omit_defaults=True, rename="camel", gc=F
 
     @property
     def between_pods(self) -> Hashable:
-        return self.source, self.destination, self.protocol, self.port, self.verdict, self.reason
+        return self.source, self.destination.domain or self.destination, self.protocol, self.port, *self._outcome
 
     @property
     def between_workloads(self) -> Hashable:
         source = () if self.local and self.source.kind == "Node" else self.source.group
-        return *source, *self.destination.group, self.protocol, self.port, self.verdict, self.reason
+        return *source, *self.destination.group, self.protocol, self.port, *self._outcome
+
+    @property
+    def _outcome(self) -> tuple[Hashable, ...]:
+        """The verdict and its cause. Each policy has its own count of what it denies."""
+        denying = [rule for rule in self.rules if rule.action != "allow"] if self.verdict in DENIED else []
+        return self.verdict, self.reason, *((rule.kind, rule.namespace, rule.name, rule.field) for rule in denying)
 
     def seen_with(self, rights: Rights) -> Flow | None:
         """``None`` unless one end is in a Namespace that the viewer sees."""

@@ -206,7 +206,7 @@ def suggest(namespace: str, flows: Iterable[Flow], labels_in: LabelsIn, join: Se
             continue
         if flow.verdict == "dropped":
             draft.warnings.add(f"what was only dropped stays dropped: see `kubectl ko flows -n {namespace} --verdict dropped`")
-        if flow.verdict == "allowed" or unconfirmed:
+        if flow.verdict in ("allowed", "audited") or unconfirmed:
             draft.add(flow)
     policies = yaml.safe_dump_all(draft.policies(), sort_keys=False)
     return Suggestion(policies, "".join(f"{line}\n" for line in draft.expectations()), sorted(draft.warnings))

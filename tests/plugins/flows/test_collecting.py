@@ -8,9 +8,9 @@ from hypothesis import strategies as st
 from prometheus_client import CollectorRegistry
 
 from ovnloom.plugins.flows import samples
-from ovnloom.plugins.flows.history import History, Join
+from ovnloom.plugins.flows.history import MAX_ADDRESSES, History, Join
 from ovnloom.plugins.flows.metrics import IDLE, Metrics
-from ovnloom.plugins.flows.model import Endpoint, Flow
+from ovnloom.plugins.flows.model import Endpoint, Flow, Rule
 from ovnloom.plugins.flows.settings import FlowsConfig
 from tests.plugins.flows.words import flow
 
@@ -62,3 +62,26 @@ def test_any_frame_is_read_or_ignored(point: samples.Point, kind: bytes, packet:
 def test_a_wrong_collector_is_refused(text: str) -> None:
     with pytest.raises(ValueError, match="write it like 192"):
         FlowsConfig(ipfix=text)
+
+
+def test_what_a_rule_would_drop_is_one_audited_flow() -> None:
+    allowing = Rule("NetworkPolicy", "ingress", "allow", "shop", "db")
+    would_drop = Rule("NetworkPolicy", "egress", "drop", "shop", "out", isolation=True, audited=True)
+    departure = flow(verdict="sent", rules=(would_drop,))
+    assert joined(departure, flow(rules=(allowing,))) == [flow(verdict="audited", reason="policy", rules=(would_drop,))]
+    assert joined(departure, flow(verdict="dropped")) == [flow(verdict="dropped")]
+
+
+def test_a_policy_that_takes_over_a_drop_has_its_own_count() -> None:
+    history = History(lambda one: one.between_workloads, 100)
+    for name in ("old", "old", "new"):
+        history.add(flow(verdict="dropped", reason="policy", rules=(Rule("NetworkPolicy", "ingress", "drop", "shop", name),)))
+    assert [(one.rules[0].name, one.count) for one in history] == [("old", 2), ("new", 1)]
+
+
+def test_the_addresses_of_a_domain_are_one_flow() -> None:
+    for history in (History(lambda one: one.between_pods, 100), History(lambda one: one.between_workloads, 100)):
+        for number in range(200):
+            history.add(flow(destination=f"api.example.com=192.0.2.{number}"))
+        [only] = history
+        assert (only.count, len(only.addresses), only.addresses[-1]) == (200, MAX_ADDRESSES, "192.0.2.199")

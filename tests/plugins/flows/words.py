@@ -6,7 +6,10 @@ from ovnloom.plugins.flows.model import Endpoint, Flow
 
 
 def end(text: str) -> Endpoint:
-    """``NAMESPACE/WORKLOAD`` or an address."""
+    """``NAMESPACE/WORKLOAD``, an address, or ``DOMAIN=ADDRESS``."""
+    if "=" in text:
+        domain, _, address = text.partition("=")
+        return Endpoint("Address", address, domain=domain)
     namespace, _, name = text.rpartition("/")
     return Endpoint("Pod", "10.16.0.9", namespace, f"{name}-1", name) if namespace else Endpoint("Address", text)
 
