@@ -100,6 +100,8 @@ REACHED_THROUGH_NODE = "ovnloom.io/reached-through-node"  # on Subnets of other 
 ALLOW_ANY_SENDER = "ovnloom.io/allow-port-security-off"  # "true": pods may send as others
 ALLOW_ROUTES = "ovnloom.io/allow-bgp"  # "true": pods may ask that routers are told where they are
 ALLOWED_NAMESPACES = "ovnloom.io/namespaces"  # on Subnets and SecurityGroups: whose pods may ask for them, with commas between
+AUDIT = "ovnloom.io/audit"  # on policies: "true": it is not enforced, and flows shows what it would drop
+SHOWS_AUDITS = f"NetworkPolicy.{AUDIT}"  # in ``supported_fields`` of the plugin that does
 NIC = "ovnloom.io/nic"  # on Subnets outside OVN: the device of the nodes that is in this network
 # On Services of the type LoadBalancer. The last one is written by the controller: the addresses in ``status`` that are ours.
 LOAD_BALANCER_CLASS = "ovnloom.io/ovn"  # ``spec.loadBalancerClass``

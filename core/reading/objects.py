@@ -86,6 +86,15 @@ class ObjectReads:
         self.reads["exists", kind.resource] = None
         return len(self._cache(kind)) > 0
 
+    def exists_in(self, kind: Kind[T], index: str, value: str) -> bool:
+        """Returns whether ``select`` would find anything. Of many such objects, only one has the hook called again. Since API 1.5."""
+        witness = next(self._cache(kind).scan(index, value), None)
+        if witness is None:
+            self.reads["index", kind.resource, index, value] = None
+        else:
+            self.reads["object", kind.resource, witness.metadata.namespace, witness.metadata.name] = None
+        return witness is not None
+
     def ready_condition(self, kind: Kind[T], name: str, namespace: str = "") -> tuple[bool, str] | None:
         """Returns whether the condition ``Ready`` of another object is true, and its message; ``None`` until that is about its present
         ``spec``. Only for ``status``, which is called again when the controller has written the other status. Since API 1.5.

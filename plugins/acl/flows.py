@@ -17,7 +17,7 @@ from operator import and_
 from ovnloom.sdk import net
 from ovnloom.sdk.net import BITS, Network
 
-TOKEN = re.compile(r"\s*(&&|\|\||==|!=|<=|[(){},]|[@$]?[\w.:/]+)")
+TOKEN = re.compile(r"\s*(&&|\|\||==|!=|<=|[(){},]|[@$]?[\w.:/\[\]]+)")
 BOTH = frozenset({4, 6})
 FAMILIES = {"ip4": frozenset({4}), "ip6": frozenset({6}), "icmp4": frozenset({4}), "icmp6": frozenset({6})}
 ANY = ("inport", "outport", "arp")  # say nothing of a family

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Iterator
 
+from ovnloom.plugins.acl.audit import is_audited
 from ovnloom.plugins.acl.model import NETWORK_POLICIES, NetworkPolicy, unreadable
 from ovnloom.sdk import Contribution, Pod, View, config_of, selectors
 from ovnloom.sdk.workloads import filter_note
@@ -17,7 +18,7 @@ def notes(pod: Pod, view: View, *, network_policies: bool) -> Iterator[Contribut
     selecting = [
         one for one in policies if unreadable(one.spec.pod_selector) or selectors.matches(one.spec.pod_selector, pod.metadata.labels)
     ]
-    if name := min(_filtering(selecting), default=""):
+    if name := min(_filtering(one for one in selecting if not is_audited(one)), default=""):
         yield filter_note(
             lease,
             f"NetworkPolicy {pod.metadata.namespace}/{name} selects the gateway's Pods, so they forward only what policies allow them to "

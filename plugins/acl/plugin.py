@@ -3,13 +3,13 @@
 from __future__ import annotations
 
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
-from functools import cache
+from functools import cache, partial
 from itertools import islice
 from typing import Any
 
 from msgspec.structs import replace
 
-from ovnloom.plugins.acl import admin_rows, gateways, node_services, own_node, rows, security_group, switch_rows
+from ovnloom.plugins.acl import admin_rows, audit, gateways, node_services, own_node, rows, security_group, switch_rows
 from ovnloom.plugins.acl.admin import ANPS, BANPS, CNPS, KINDS, RESOLVERS, AdminPolicy, DNSNameResolver
 from ovnloom.plugins.acl.domains import DomainLookups
 from ovnloom.plugins.acl.explain import PolicySummary
@@ -80,10 +80,7 @@ class AclPlugin(Plugin):
             PODS,
             NODES,
             NETWORK_ATTACHMENT_DEFINITIONS,
-            NETWORK_POLICIES,
-            ANPS,
-            BANPS,
-            CNPS,
+            *audit.kinds(),
             RESOLVERS,
             SECURITY_GROUPS,
         ]
@@ -140,11 +137,12 @@ class AclPlugin(Plugin):
                 errors = list(admin_problems(obj))
                 for message in errors:
                     view.warn(message, in_part=True)
-                yield from admin_rows.policy_rows(safe_part(obj) if errors else obj, view, self.cluster.node_switch)
-            case Node() if any(view.exists(kind) for kind in self._enforced_kinds):
-                yield from own_node.node_rows(obj, view)
+                contributions = admin_rows.policy_rows(safe_part(obj) if errors else obj, view, self.cluster.node_switch)
+                yield from audit.of_policy(obj, contributions, view)
+            case Node():
+                yield from audit.beside_policies(lambda kinds: own_node.node_rows(obj, view) if kinds else (), self._enforced_kinds, view)
             case Subnet():
-                yield from self._subnet_rows(obj, view)
+                yield from audit.beside_policies(partial(self._subnet_rows, obj, view), self._enforced_kinds, view)
             case SecurityGroup():
                 errors = list(security_group.problems(obj))
                 for message in errors:
@@ -159,8 +157,7 @@ class AclPlugin(Plugin):
             case Cluster():
                 yield from security_group.deny_all()
                 yield from rows.log_meter(self.config.log_rate)
-                if any(view.exists(kind) for kind in self._enforced_kinds):
-                    yield from self._exemptions(view)
+                yield from audit.beside_policies(lambda kinds: self._exemptions(view) if kinds else (), self._enforced_kinds, view)
 
     @hookimpl
     def status(self, obj: Object, view: View) -> Mapping[str, object] | None:
@@ -175,6 +172,8 @@ class AclPlugin(Plugin):
                 else:
                     errors = [*view.warnings_of(key), *islice(admin_rows.unenforced_domains(obj, view), MAX_DOMAINS_NAMED)]
                     reason = IN_PART if errors else "ReconcileSucceeded"
+                    if not errors and (notes := audit.notes(obj, self.all_supported_fields)):
+                        return {"conditions": [condition("Ready", True, "Audited", f"The policy {notes[0]}")]}
                 return {"conditions": [condition("Ready", not errors, reason, "; ".join(errors))]}
         return None
 
@@ -183,6 +182,7 @@ class AclPlugin(Plugin):
         if self._left_to_others(obj):
             yield "is not enforced by ovnloom, because func.ENABLE_NP (networkPolicies of the plugin acl) is false"
         elif isinstance(obj, POLICY_CLASSES):
+            yield from audit.notes(obj, self.all_supported_fields)
             yield from self._summary(obj, view).messages()
         elif isinstance(obj, Pod):
             selecting = ", ".join(self._selecting(obj, view))
@@ -198,6 +198,7 @@ class AclPlugin(Plugin):
             return
         summary = self._summary(obj, view)
         yield from view.warnings
+        yield from audit.notes(obj, self.all_supported_fields)
         if not (most := self.config.warn_flows):
             return
         node, pods, cost = summary.worst()
@@ -226,10 +227,9 @@ class AclPlugin(Plugin):
                 yield switch_rows.hairpin_acl(name)
                 yield from own_node.subnet_acls(subnet, view)
 
-    def _subnet_rows(self, obj: Subnet, view: View) -> Iterable[Contribution]:
+    def _subnet_rows(self, obj: Subnet, view: View, enforced: Sequence[Kind[Any]]) -> Iterable[Contribution]:
         name = obj.metadata.name
         has_own_acls = obj.spec.private or obj.spec.acls
-        enforced = [kind for kind in self._enforced_kinds if view.exists(kind)]
         if has_own_acls:
             yield from self._own_acls(obj, enforced, view)
         if enforced and self._is_in_custom_vpc(obj) and view.applied_subnet(name):
@@ -273,7 +273,7 @@ class AclPlugin(Plugin):
     def _policy_rows(self, policy: NetworkPolicy, view: View) -> Iterable[Contribution]:
         lax = policy.lax(self.config.enforcement == "lax")
         rate = min(policy.log_rate, self.config.log_rate)
-        return rows.policy_rows(policy, view, rate, self.cluster.node_switch, lax=lax)
+        return audit.of_policy(policy, rows.policy_rows(policy, view, rate, self.cluster.node_switch, lax=lax), view)
 
     def _selecting(self, pod: Pod, view: View) -> Iterable[str]:
         for kind in self._enforced_kinds:
@@ -282,7 +282,8 @@ class AclPlugin(Plugin):
                 if namespace in ("", pod.metadata.namespace) and any(
                     selected.metadata.uid == pod.metadata.uid for selected in self._summary(policy, view).selected
                 ):
-                    yield f"{kind.kind} {namespace}/{name}" if namespace else f"{kind.kind} {name}"
+                    mode = " (audited)" if audit.is_audited(policy) else ""
+                    yield f"{kind.kind} {namespace}/{name}{mode}" if namespace else f"{kind.kind} {name}{mode}"
 
     def _summary(self, obj: Object, view: View) -> PolicySummary:
         @cache

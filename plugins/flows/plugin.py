@@ -10,10 +10,12 @@ from typer import Option
 from ovnloom.plugins.flows.settings import FlowsConfig
 from ovnloom.sdk import Plugin, hookimpl
 from ovnloom.sdk.commands import BindLocalIp, Kubeconfig, LogLevel, SecureServing, go_on_as, own_addresses
+from ovnloom.sdk.names import SHOWS_AUDITS
 
 
 class FlowsPlugin(Plugin):
     name, config_class = "flows", FlowsConfig
+    supported_fields = (SHOWS_AUDITS,)
 
     @hookimpl
     def commands(self) -> Iterable[Callable[..., None]]:

@@ -14,6 +14,7 @@ from typing import NamedTuple, TypeAlias
 
 from ovnloom.core.base.errors import Warn, shown
 from ovnloom.core.base.net import BITS, literal
+from ovnloom.sdk.pipeline.releases import AUDIT_FLAG
 
 # What a packet has, by the names of ovn-sb(5). A field that it has not is not in here: any comparison with it is false.
 Fields: TypeAlias = Mapping[str, int | str]
@@ -30,7 +31,7 @@ WIDTHS = {
 FLAGS = frozenset(
     {"ip", "ip4", "ip6", "icmp", "icmp4", "icmp6", "tcp", "udp", "sctp", "arp", "rarp", "nd", "nd_ns", "nd_na", "nd_rs", "nd_ra"}
     | {"eth.bcast", "eth.mcast", "ip4.mcast", "ip6.mcast", "igmp", "mldv1", "mldv2", "vlan.present"}
-    | {"ip.is_frag", "ip.later_frag", "ip.first_frag", "flags.loopback", "ct_mark.blocked"}
+    | {"ip.is_frag", "ip.later_frag", "ip.first_frag", "flags.loopback", "ct_mark.blocked", AUDIT_FLAG}
     | {f"ct.{state}" for state in ("trk", "new", "est", "rel", "rpl", "inv", "dnat", "snat")}
 )
 # OVN tests these only for equality, or only positively, and leaves out a rule that does otherwise (ovn-sb(5), "nominal").

@@ -160,7 +160,9 @@ SESSION_BITS = "reg9"  # around load balancing; see below
 REMEMBERED_ADDRESS = {4: "reg4", 6: "xxreg1"}  # the backend that the table lb_affinity has found, by IP version
 LB_PORT = "reg2"  # in the lower half, the port of that backend. After load balancing it is that of the VIP
 FREE_IN_EGRESS = "reg7"
+AUDIT_RULE = "reg7"  # ours, in the sample of an audit: the cookie of the flow that would drop the packet
 ACL_VERDICT = "reg8"  # of a switch
+ALLOWED, DROPPED, REJECTED = 1 << 16, 1 << 17, 1 << 18  # in ACL_VERDICT
 ACL_TIER_SHIFT = 30  # in ACL_VERDICT, the two bits of the tier that is evaluated
 ECMP = "reg8"  # of a router: the group, and in the upper half its member
 INPORT_MAC = "xxreg0"  # of a router, from its first stage on
@@ -182,6 +184,8 @@ BLOCK_IF_DENIED = 1 << 10  # also marks the connection
 HAIRPIN_REPLY = 1 << 12
 DOMAINS_LOOKED_UP = {1: 1 << 28, 2: 1 << 29, 3: 1 << 30}  # ours, by the tier of ACLs
 AUDIT_PASS = 1 << 31  # ours: a copy of a packet, for which audited policies count
+AUDIT_FLAG = "reg0[31]"  # the same in the match of an ACL
+IN_AUDIT_PASS, OUTSIDE_AUDIT_PASS = f"{AUDIT_FLAG} == 1", f"{AUDIT_FLAG} == 0"
 
 # In SESSION_BITS
 KNOWN_SESSION = 1 << 6
