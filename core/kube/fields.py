@@ -7,7 +7,7 @@ it is older than a rule: msgspec ignores ``Field``, so such an object can be rea
 from __future__ import annotations
 
 from collections.abc import Mapping
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from types import NoneType, UnionType
 from typing import Annotated, Any, NamedTuple, Union, get_args, get_origin
 
@@ -101,17 +101,25 @@ def _quoted(value: object) -> str:
 
 
 def declaration(type_: Any) -> tuple[Field, Any]:
-    """The ``Field`` of ``Annotated[type, Field(…)]``, and the type without it and without ``None``."""
-    declared = Field()
+    """The ``Field`` of ``Annotated[type, Field(…)]``, and the type without it and without ``None``.
+
+    A type with a ``Field`` of its own, such as ``LabelSelector``, takes only the description from one that is added to it.
+    """
+    declared, description = Field(), ""
     while get_origin(type_) in (Annotated, Union, UnionType):
         if get_origin(type_) is Annotated:
-            declared = next((part for part in type_.__metadata__ if isinstance(part, Field)), declared)
+            fields = [part for part in type_.__metadata__ if isinstance(part, Field)]
+            if fields:
+                declared = fields[0]
+                description = description or fields[-1].description
             type_ = type_.__origin__
             continue
         others = [part for part in get_args(type_) if part is not NoneType]
         if len(others) != 1:
             break
         type_ = others[0]
+    if description and description != declared.description:
+        declared = replace(declared, description=description)
     return declared, type_
 
 

@@ -8,7 +8,8 @@ import msgspec
 import pytest
 
 from ovnloom.cli.crd_manifest import crd
-from ovnloom.sdk import Crd, Field, Fields, Kind, Object, Plugin, Status, View, formats, hookimpl
+from ovnloom.core.kube.fields import declaration
+from ovnloom.sdk import Crd, Field, Fields, Kind, LabelSelector, Object, Plugin, Status, View, formats, hookimpl
 from ovnloom.sdk.internal.validation import field_errors
 from ovnloom.sdk.testing import FakeCluster
 
@@ -111,3 +112,10 @@ def test_another_plugin_that_reads_the_kind_changes_nothing() -> None:
     cluster = FakeCluster(Reader, Sites)
     cluster.apply(site(size=1))
     assert {(one.reason, one.message) for one in cluster.failures} == {("Wrong", "spec.size: 1 is out of range; choose 2 to 9")}
+
+
+@pytest.mark.parametrize("selector", [LabelSelector, LabelSelector | None])
+def test_a_type_with_its_own_field_takes_a_description(selector: Any) -> None:
+    declared, _ = declaration(Annotated[selector, Field("Which Pods.")])
+    assert declared.description == "Which Pods."
+    assert "matchLabels" in declared.schema["properties"]
