@@ -1,6 +1,7 @@
 #!/usr/bin/env python3
-"""Writes the reference: ``sdk.md`` and ``sdk-advanced.md`` from the docstrings of ``ovnloom.sdk``, ``values.md`` from the chart, the
-signatures in ``hooks.md``, and the router policies in ``routing.md`` from what plugins reserve.
+"""Writes the reference: ``sdk.md`` and ``sdk-advanced.md`` from the docstrings of ``ovnloom.sdk``, ``values.md`` from the chart,
+``kinds.md`` from the plugins' kinds, ``annotations.md`` from ``annotations.yaml``, the signatures in ``hooks.md``, and
+the router policies in ``routing.md`` from what plugins reserve.
 
 docs/generate.py           write
 docs/generate.py --check   exit 1 and name what is not current
@@ -25,7 +26,9 @@ from typing import Any, get_type_hints
 DOCS = Path(__file__).resolve().parent
 sys.path[:0] = [str(DOCS.parent), str(DOCS)]  # the code of this checkout, whichever is installed
 
-import chart_values  # noqa: E402  # as above
+import annotation_reference  # noqa: E402  # as above
+import chart_values  # noqa: E402
+import kind_reference  # noqa: E402
 import msgspec  # noqa: E402
 
 from ovnloom.core import hooks  # noqa: E402
@@ -420,6 +423,8 @@ PAGES = {
     "hooks.md": hooks_page,
     **{name: partial(sdk_page, name) for name in ("sdk.md", "sdk-advanced.md")},
     "values.md": chart_values.page,
+    "kinds.md": kind_reference.page,
+    "annotations.md": annotation_reference.page,
     "routing.md": routing_page,
 }
 

@@ -52,7 +52,7 @@ NO_GATEWAY = "ovnloom-no-gateway"  # in ``external_ids`` of an external port whi
 class BgpRouteSpec(Fields):
     prefixes: Annotated[str, Field("CIDR blocks, separated by commas.")] = ""
     next_hops: Annotated[str, Field("The addresses of the Vpc's external port, one of each family.")] = ""
-    vpc: str = ""
+    vpc: Annotated[str, Field("The Vpc that the routes lead to.")] = ""
     subnet: Annotated[str, Field("The external Subnet of the next hops.")] = ""
 
 

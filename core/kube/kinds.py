@@ -164,24 +164,28 @@ class StatefulSet(Object):
 
 
 class NatMatch(msgspec.Struct, rename="camel"):
-    src_ips: str = msgspec.field(default="", name="srcIPs")
-    dst_ips: str = msgspec.field(default="", name="dstIPs")
+    src_ips: Annotated[str, Field("Sources: addresses or CIDR blocks, separated by commas; all when empty.")] = msgspec.field(
+        default="", name="srcIPs"
+    )
+    dst_ips: Annotated[str, Field("Destinations: addresses or CIDR blocks, separated by commas; all when empty.")] = msgspec.field(
+        default="", name="dstIPs"
+    )
 
 
 class NatRule(msgspec.Struct, rename="camel"):
-    match: NatMatch = msgspec.field(default_factory=NatMatch)
+    match: Annotated[NatMatch, Field("The traffic that the rule is for.")] = msgspec.field(default_factory=NatMatch)
     action: Annotated[str, Field("nat or forward", allowed=("", "nat", "forward"))] = ""
 
 
 class U2oFeatures(msgspec.Struct, rename="camel"):
-    overlay_only_routing: bool = False
+    overlay_only_routing: Annotated[bool, Field("Only traffic to overlay Subnets takes the Vpc's router, not that to other VLANs.")] = False
 
 
 class SubnetAcl(msgspec.Struct, rename="camel", frozen=True):
-    direction: str = ""
-    priority: int = 0
-    match: str = ""
-    action: str = ""
+    direction: Annotated[str, Field("to-lport (towards a Pod) or from-lport (from a Pod).")] = ""
+    priority: Annotated[int, Field("The highest one that matches wins.")] = 0
+    match: Annotated[str, Field("An expression of OVN, such as ip4.src == 10.0.0.0/8.")] = ""
+    action: Annotated[str, Field("allow-related, allow-stateless, allow, drop, reject or pass.")] = ""
 
 
 class _LeftOut(list[str]):
@@ -197,9 +201,9 @@ class SubnetSpec(msgspec.Struct, rename="camel"):
     protocol: Annotated[str, Field("IPv4, IPv6 or Dual; follows from cidrBlock.", allowed=("", "IPv4", "IPv6", "Dual", "Mac"))] = ""
     provider: Annotated[str, Field("ovn, or <attachment>.<namespace>.ovn for secondary interfaces.")] = ""
     vpc: Annotated[str, Field("The Vpc it belongs to; ovn-cluster when empty.")] = ""
-    vlan: str = ""
+    vlan: Annotated[str, Field("The Vlan that puts it on a physical network; an overlay when empty.")] = ""
     namespaces: Annotated[list[str], Field("Namespaces whose Pods get their address here.", max_entries=10_000)] = []
-    namespace_selectors: list[LabelSelector] = []
+    namespace_selectors: Annotated[list[LabelSelector], Field("Like namespaces, by their labels.")] = []
     default: Annotated[bool, Field("Pods of namespaces that are bound to no Subnet get their address here.")] = False
     private: Annotated[bool, Field("Only allowSubnets and the nodes may reach it.")] = False
     nat_outgoing: Annotated[bool, Field("Traffic that leaves the cluster gets the node's address.")] = False
@@ -209,35 +213,55 @@ class SubnetSpec(msgspec.Struct, rename="camel"):
             "distributed: traffic leaves by the Pod's own node; centralized: by gatewayNode.", allowed=("", "distributed", "centralized")
         ),
     ] = ""
-    gateway_node: str = ""
-    logical_gateway: bool = False
-    enable_lb: bool | None = None
+    gateway_node: Annotated[
+        str, Field("The gateway nodes if gatewayType is centralized, separated by commas. NODE:ADDRESS sets the source of NAT.")
+    ] = ""
+    logical_gateway: Annotated[bool, Field("On a VLAN: the gateway is the Vpc's router, not one in the physical network.")] = False
+    enable_lb: Annotated[bool | None, Field("false: kube-proxy, not OVN, balances Services for its Pods.")] = None
     mtu: Annotated[int, Field("Bytes; 0 leaves it to the agent.")] = 0
-    disable_gateway_check: bool = False
-    allow_subnets: Annotated[list[str], Field(format=formats.CIDR)] = []
-    acls: list[SubnetAcl] = []
-    allow_ew_traffic: bool = msgspec.field(default=False, name="allowEWTraffic")
-    vips: list[str] = []
-    external_egress_gateway: str = ""
-    nat_outgoing_policy_rules: list[NatRule] = []
-    u2o_interconnection: bool = msgspec.field(default=False, name="u2oInterconnection")
-    u2o_interconnection_ip: str = msgspec.field(default="", name="u2oInterconnectionIP")
-    u2o_features: U2oFeatures = msgspec.field(default_factory=U2oFeatures, name="u2oFeatures")
+    disable_gateway_check: Annotated[bool, Field("On a VLAN: Pods start even if the gateway does not answer.")] = False
+    allow_subnets: Annotated[list[str], Field("CIDR blocks that may reach it although it is private.", format=formats.CIDR)] = []
+    acls: Annotated[list[SubnetAcl], Field("ACLs of its logical switch, in OVN's terms.")] = []
+    allow_ew_traffic: Annotated[bool, Field("Allow traffic within the Subnet, at priority 1900 among acls.")] = msgspec.field(
+        default=False, name="allowEWTraffic"
+    )
+    vips: Annotated[list[str], Field("Virtual addresses that Pods share by the annotation port_vips.")] = []
+    external_egress_gateway: Annotated[str, Field("A router in the nodes' network that gets outgoing traffic, without natOutgoing.")] = ""
+    nat_outgoing_policy_rules: Annotated[list[NatRule], Field("Exceptions to natOutgoing. The first rule that matches wins.")] = []
+    u2o_interconnection: Annotated[bool, Field("On a VLAN: connect it to the Vpc's router too, so that it reaches overlay Subnets.")] = (
+        msgspec.field(default=False, name="u2oInterconnection")
+    )
+    u2o_interconnection_ip: Annotated[str, Field("The router's address for u2oInterconnection; a free one when empty.")] = msgspec.field(
+        default="", name="u2oInterconnectionIP"
+    )
+    u2o_features: Annotated[U2oFeatures, Field("Options of u2oInterconnection.")] = msgspec.field(
+        default_factory=U2oFeatures, name="u2oFeatures"
+    )
     # Nothing here reads the rest: it is named for plugins that do, and so that its author hears of it until one is there.
-    gateway_node_selectors: tuple[LabelSelector, ...] = ()
-    enable_dhcp: bool = msgspec.field(default=False, name="enableDHCP")
-    dhcpv4_options: str = msgspec.field(default="", name="dhcpV4Options")
-    dhcpv6_options: str = msgspec.field(default="", name="dhcpV6Options")
-    enable_ipv6_ra: bool = msgspec.field(default=False, name="enableIPv6RA")
-    ipv6_ra_configs: str = msgspec.field(default="", name="ipv6RAConfigs")
-    enable_multicast_snoop: bool = False
-    enable_ecmp: bool = False
-    enable_external_lb_address: bool = msgspec.field(default=False, name="enableExternalLBAddress")
-    disable_inter_connection: bool = False
-    node_network: str = ""
-    route_table: str = ""
-    policy_routing_priority: int = 0
-    policy_routing_table_id: int = msgspec.field(default=0, name="policyRoutingTableID")
+    gateway_node_selectors: Annotated[tuple[LabelSelector, ...], Field("Gateway nodes by their labels, if gatewayNode is empty.")] = ()
+    enable_dhcp: Annotated[bool, Field("OVN answers DHCP requests of its Pods.")] = msgspec.field(default=False, name="enableDHCP")
+    dhcpv4_options: Annotated[str, Field("DHCPv4 options, such as lease_time=3600,dns_server=10.96.0.10.")] = msgspec.field(
+        default="", name="dhcpV4Options"
+    )
+    dhcpv6_options: Annotated[str, Field("DHCPv6 options, written like dhcpV4Options.")] = msgspec.field(default="", name="dhcpV6Options")
+    enable_ipv6_ra: Annotated[bool, Field("The router sends IPv6 router advertisements.")] = msgspec.field(
+        default=False, name="enableIPv6RA"
+    )
+    ipv6_ra_configs: Annotated[str, Field("Their options, such as address_mode=slaac,max_interval=30.")] = msgspec.field(
+        default="", name="ipv6RAConfigs"
+    )
+    enable_multicast_snoop: Annotated[bool, Field("Multicast goes only to Pods that have joined the group.")] = False
+    enable_ecmp: Annotated[bool, Field("All gateway nodes share the traffic, instead of one at a time.")] = False
+    enable_external_lb_address: Annotated[bool, Field("On a VLAN: a load balancer such as MetalLB may announce its addresses.")] = (
+        msgspec.field(default=False, name="enableExternalLBAddress")
+    )
+    disable_inter_connection: Annotated[bool, Field("Do not advertise it to interconnected clusters.")] = False
+    node_network: Annotated[str, Field("The network for its tunnels, from the Nodes' annotation node_networks.")] = ""
+    route_table: Annotated[str, Field("The table of the Vpc's staticRoutes that its outgoing traffic uses.")] = ""
+    policy_routing_priority: Annotated[int, Field("For externalEgressGateway: the priority of the nodes' routing rule, 2 to 32765.")] = 0
+    policy_routing_table_id: Annotated[
+        int, Field("For externalEgressGateway: a routing table of the nodes that only this Subnet uses.")
+    ] = msgspec.field(default=0, name="policyRoutingTableID")
 
 
 class Subnet(Object):
@@ -369,19 +393,23 @@ class NetworkAttachmentDefinition(Object):
 
 
 class IpSpec(msgspec.Struct, rename="camel"):
-    pod_name: str = ""
-    namespace: str = ""
+    pod_name: Annotated[str, Field("The Pod, virtual machine or node that holds the addresses.")] = ""
+    namespace: Annotated[str, Field("The Namespace of the holder.")] = ""
     subnet: Annotated[str, Field("The Subnet the addresses belong to.")] = ""
-    node_name: str = ""
+    node_name: Annotated[str, Field("The node of the holder.")] = ""
     ip_address: Annotated[str, Field('"v4,v6" for both families.')] = ""
-    v4_ip_address: str = msgspec.field(default="", name="v4IpAddress")
-    v6_ip_address: str = msgspec.field(default="", name="v6IpAddress")
-    mac_address: str = ""
+    v4_ip_address: Annotated[str, Field("The IPv4 address. In a reservation: a free one when empty.")] = msgspec.field(
+        default="", name="v4IpAddress"
+    )
+    v6_ip_address: Annotated[str, Field("The IPv6 address. In a reservation: a free one when empty.")] = msgspec.field(
+        default="", name="v6IpAddress"
+    )
+    mac_address: Annotated[str, Field("The MAC address.")] = ""
     pod_type: Annotated[str, Field("Empty, StatefulSet or VirtualMachine.")] = ""
-    attach_ips: list[str] | None = None
-    attach_macs: list[str] | None = None
-    attach_subnets: list[str] | None = None
-    container_id: str = msgspec.field(default="", name="containerID")
+    attach_ips: Annotated[list[str] | None, Field("Not used.")] = None
+    attach_macs: Annotated[list[str] | None, Field("Not used.")] = None
+    attach_subnets: Annotated[list[str] | None, Field("Not used.")] = None
+    container_id: Annotated[str, Field("Not used.")] = msgspec.field(default="", name="containerID")
 
 
 class Ip(Object):
@@ -420,8 +448,8 @@ class VpcSpec(msgspec.Struct, rename="camel"):
 
     namespaces: Annotated[list[str], Field("Namespaces whose Subnets may belong to this Vpc.", max_entries=10_000)] = []
     default_subnet: Annotated[str, Field("The Subnet of these namespaces' Pods.")] = ""
-    enable_external: bool = False
-    extra_external_subnets: tuple[str, ...] = ()
+    enable_external: Annotated[bool, Field("Connect its router to the external Subnet.")] = False
+    extra_external_subnets: Annotated[tuple[str, ...], Field("More external Subnets. They need enableExternal.")] = ()
 
 
 class Vpc(Object):

@@ -35,19 +35,19 @@ class InterfaceAddresses:
 
 
 class ConfiguredInterface(Fields):
-    name: str = ""
-    subnet: str = ""
-    provider: str = ""
+    name: Annotated[str, Field("Its name in the pod.")] = ""
+    subnet: Annotated[str, Field("The Subnet that it is in.")] = ""
+    provider: Annotated[str, Field("The provider in the names of its annotations and its port.")] = ""
     nic: Annotated[str, Field("The device of the node, for a macvlan.")] = ""
-    addresses: tuple[str, ...] = ()
-    addressed: bool = True
+    addresses: Annotated[tuple[str, ...], Field("Fixed addresses; free ones when empty.")] = ()
+    addressed: Annotated[bool, Field("false: a macvlan without addresses.")] = True
 
 
 class PodConfigSpec(Fields):
-    namespace: str = ""
-    pod_name: str = ""
-    pod_uid: str = ""
-    node_name: str = ""
+    namespace: Annotated[str, Field("The Namespace of the pod.")] = ""
+    pod_name: Annotated[str, Field("The name of the pod.")] = ""
+    pod_uid: Annotated[str, Field("The uid of the pod. Another pod of that name gets nothing.")] = ""
+    node_name: Annotated[str, Field("The node whose agent applies it.")] = ""
     plugin: Annotated[str, Field("The plugin that wrote this, and reads it on the node.")] = ""
     forwards: Annotated[bool, Field("The pod's ports have no port security.")] = False
     interfaces: Annotated[tuple[ConfiguredInterface, ...], Field("Secondary interfaces of the pod.")] = ()

@@ -208,9 +208,9 @@ class ResolverStatus(msgspec.Struct, rename="camel"):
 
 
 class LookedUpAddress(Fields):
-    ip: Annotated[str, Field(required=True)] = ""
-    last_lookup_time: Annotated[str, Field(required=True, format=formats.TIME)] = ""
-    ttl_seconds: Annotated[int, Field(required=True)] = 0
+    ip: Annotated[str, Field("An IPv4 or IPv6 address.", required=True)] = ""
+    last_lookup_time: Annotated[str, Field("When it was last seen in an answer.", required=True, format=formats.TIME)] = ""
+    ttl_seconds: Annotated[int, Field("How long it is valid from then on.", required=True)] = 0
 
 
 class LookupCondition(Fields):
@@ -223,16 +223,18 @@ class LookupCondition(Fields):
 
 
 class LookedUpName(Fields):
-    dns_name: Annotated[str, DOMAIN] = ""
+    dns_name: Annotated[str, replace(DOMAIN, description="A name that matches spec.name.")] = ""
     conditions: Annotated[tuple[LookupCondition, ...], Field(keys=("type",))] = ()
-    resolution_failures: int = 0
-    resolved_addresses: Annotated[tuple[LookedUpAddress, ...], Field(keys=("ip",), required=True)] = ()
+    resolution_failures: Annotated[int, Field("How many lookups have failed. Unless it is 0, policies ignore the addresses.")] = 0
+    resolved_addresses: Annotated[tuple[LookedUpAddress, ...], Field("The addresses in the answers.", keys=("ip",), required=True)] = ()
 
 
 class WholeResolverStatus(Fields):
     """With the fields that only others read: for the CustomResourceDefinition."""
 
-    resolved_names: Annotated[tuple[LookedUpName, ...], Field(keys=("dnsName",))] = ()
+    resolved_names: Annotated[
+        tuple[LookedUpName, ...], Field("The names that were resolved, with their addresses.", keys=("dnsName",))
+    ] = ()
 
 
 class DNSNameResolver(Object):

@@ -82,12 +82,12 @@ class Rule(msgspec.Struct, rename="camel"):
     priority: Annotated[int, Field("1 to 16384. The rule with the lowest number wins.", minimum=1, maximum=LAST_PRIORITY)] = 0
     remote_type: Annotated[str, Field("address or securityGroup.", allowed=("address", "securityGroup"))] = ""
     remote_address: Annotated[str, Field("An address or CIDR block.")] = ""
-    remote_security_group: str = ""
+    remote_security_group: Annotated[str, Field("The SecurityGroup of the peers, with remoteType securityGroup.")] = ""
     local_address: Annotated[str, Field("An address or CIDR block of the pod's side; empty means each.")] = ""
-    port_range_min: int = 0
-    port_range_max: int = 0
-    source_port_range_min: int = 0
-    source_port_range_max: int = 0
+    port_range_min: Annotated[int, Field("The first destination port. Required for tcp and udp.")] = 0
+    port_range_max: Annotated[int, Field("The last destination port. Required for tcp and udp.")] = 0
+    source_port_range_min: Annotated[int, Field("The first source port, for tcp and udp; all ports when empty.")] = 0
+    source_port_range_max: Annotated[int, Field("The last source port.")] = 0
     policy: Annotated[
         str, Field("allow, drop (or deny, which is the same) or (in tier 0) pass.", allowed=("allow", "drop", "deny", "pass"))
     ] = ""
@@ -101,8 +101,8 @@ class Rule(msgspec.Struct, rename="camel"):
 class Spec(msgspec.Struct, rename="camel"):
     tier: Annotated[int, Field("0, or 1 for what holds where no policy of tier 0 says anything.", allowed=(0, 1))] = 0
     allow_same_group_traffic: Annotated[bool, Field("Whether Pods of this group may talk to each other.")] = False
-    ingress_rules: list[Rule] = []
-    egress_rules: list[Rule] = []
+    ingress_rules: Annotated[list[Rule], Field("Rules for traffic to the group's Pods.")] = []
+    egress_rules: Annotated[list[Rule], Field("Rules for traffic from the group's Pods.")] = []
 
     @property
     def directions(self) -> tuple[tuple[str, list[Rule]], ...]:
@@ -110,15 +110,17 @@ class Spec(msgspec.Struct, rename="camel"):
 
 
 class GroupStatus(Fields):
-    port_group: str = ""
-    allow_same_group_traffic: bool = False
+    port_group: Annotated[str, Field("The name of its port group in OVN.")] = ""
+    allow_same_group_traffic: Annotated[bool, Field("The value of spec.allowSameGroupTraffic that is in effect.")] = False
     ingress_md5: Annotated[str, Field("Changes when the rules do.")] = ""
-    egress_md5: str = ""
-    ingress_last_sync_success: bool = False
-    egress_last_sync_success: bool = False
+    egress_md5: Annotated[str, Field("Changes when the egress rules do.")] = ""
+    ingress_last_sync_success: Annotated[bool, Field("The group has no errors or warnings.")] = False
+    egress_last_sync_success: Annotated[bool, Field("The same as ingressLastSyncSuccess.")] = False
 
 
 class SecurityGroup(Object):
+    """Firewall rules for the Pods that name it in their annotation ``security_groups``."""
+
     spec: Spec = msgspec.field(default_factory=Spec)
     status: msgspec.Raw = msgspec.Raw(b"{}")
 

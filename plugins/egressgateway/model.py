@@ -100,20 +100,28 @@ class Policy(Fields):
 
 
 class Selector(Fields):
-    namespace_selector: LabelSelector | None = None
-    pod_selector: LabelSelector | None = None
+    namespace_selector: Annotated[LabelSelector | None, Field("The Namespaces of the Pods; all when empty.")] = None
+    pod_selector: Annotated[LabelSelector | None, Field("The Pods in these Namespaces; all when empty.")] = None
 
 
 class Requirement(Fields):
-    key: Annotated[str, Field(required="name a label or field")] = ""
-    operator: Annotated[str, Field(required=True, allowed=("In", "NotIn", "Exists", "DoesNotExist", "Gt", "Lt"), stored_anyway=True)] = ""
-    values: tuple[str, ...] = ()
+    key: Annotated[str, Field("The label or field.", required="name a label or field")] = ""
+    operator: Annotated[
+        str,
+        Field(
+            "How it is compared with values.",
+            required=True,
+            allowed=("In", "NotIn", "Exists", "DoesNotExist", "Gt", "Lt"),
+            stored_anyway=True,
+        ),
+    ] = ""
+    values: Annotated[tuple[str, ...], Field("The values to compare it with.")] = ()
 
 
 class NodeSelector(Fields):
-    match_labels: dict[str, str] = {}
-    match_expressions: tuple[Requirement, ...] = ()
-    match_fields: tuple[Requirement, ...] = ()
+    match_labels: Annotated[dict[str, str], Field("Labels that the node must have.")] = {}
+    match_expressions: Annotated[tuple[Requirement, ...], Field("Requirements for the node's labels.")] = ()
+    match_fields: Annotated[tuple[Requirement, ...], Field("Requirements for the node's fields.")] = ()
 
 
 class GatewaySpec(Fields):
@@ -144,7 +152,7 @@ class GatewaySpec(Fields):
     traffic_policy: Annotated[
         str, Field("Local: Pods prefer a replica on their own node.", allowed=("Cluster", "Local"), default="Cluster")
     ] = "Cluster"
-    bfd: Bfd = Bfd()
+    bfd: Annotated[Bfd, Field("Health checks of the replicas by BFD.")] = Bfd()
     bandwidth: Annotated[Bandwidth, Field("Limits for each replica.")] = Bandwidth()
     node_selector: Annotated[tuple[NodeSelector, ...], Field("Replicas run on nodes that match one of these.")] = ()
     tolerations: Annotated[tuple[dict[str, Any], ...], Field("As those of a Pod.")] = ()
@@ -158,20 +166,24 @@ class GatewaySpec(Fields):
 
 
 class Workload(Fields):
-    api_version: str = ""
-    kind: str = ""
-    name: str = ""
-    nodes: tuple[str, ...] = ()
+    api_version: Annotated[str, Field("The API version of the workload.")] = ""
+    kind: Annotated[str, Field("Deployment.")] = ""
+    name: Annotated[str, Field("The name of the workload.")] = ""
+    nodes: Annotated[tuple[str, ...], Field("The nodes on which replicas run.")] = ()
 
 
 class GatewayStatus(Status):
     phase: Annotated[str, Field("Pending: it has errors. Processing: replicas are missing. Completed.", default=PENDING)] = ""
     ready: Annotated[bool, Field("All replicas carry traffic.", default=False)] = False
-    replicas: int = 0
-    label_selector: str = ""
-    internal_ips: tuple[str, ...] = msgspec.field(default=(), name="internalIPs")
-    external_ips: tuple[str, ...] = msgspec.field(default=(), name="externalIPs")
-    workload: Workload = Workload()
+    replicas: Annotated[int, Field("The same as spec.replicas, for kubectl scale.")] = 0
+    label_selector: Annotated[str, Field("Selects its Pods, for kubectl scale.")] = ""
+    internal_ips: Annotated[tuple[str, ...], Field("The addresses of the running replicas in the internal Subnet.")] = msgspec.field(
+        default=(), name="internalIPs"
+    )
+    external_ips: Annotated[tuple[str, ...], Field("The addresses of the running replicas in the external Subnet.")] = msgspec.field(
+        default=(), name="externalIPs"
+    )
+    workload: Annotated[Workload, Field("The Deployment of its Pods.")] = Workload()
 
 
 def _has(field: str) -> str:

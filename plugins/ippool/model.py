@@ -54,15 +54,15 @@ class IpPoolStatus(Fields):
     """Numbers of addresses are floats: those of a /64 are too large for an integer in JSON."""
 
     ips: Annotated[tuple[str, ...], Field("The addresses that were chosen for spec.ipCount.")] = ()
-    v4AvailableIPs: float = 0
-    v4AvailableIPRange: str = ""
-    v4UsingIPs: float = 0
-    v4UsingIPRange: str = ""
-    v6AvailableIPs: float = 0
+    v4AvailableIPs: Annotated[float, Field("How many IPv4 addresses are free.")] = 0
+    v4AvailableIPRange: Annotated[str, Field("The free IPv4 addresses, as ranges.")] = ""
+    v4UsingIPs: Annotated[float, Field("How many IPv4 addresses are in use.")] = 0
+    v4UsingIPRange: Annotated[str, Field("The IPv4 addresses in use, as ranges.")] = ""
+    v6AvailableIPs: Annotated[float, Field("How many IPv6 addresses are free.")] = 0
     v6Available: Annotated[str, Field("The same as text. As a number kubectl would show 1.8446744073709552e+19 for a /64.")] = ""
-    v6AvailableIPRange: str = ""
-    v6UsingIPs: float = 0
-    v6UsingIPRange: str = ""
+    v6AvailableIPRange: Annotated[str, Field("The free IPv6 addresses, as ranges.")] = ""
+    v6UsingIPs: Annotated[float, Field("How many IPv6 addresses are in use.")] = 0
+    v6UsingIPRange: Annotated[str, Field("The IPv6 addresses in use, as ranges.")] = ""
     conditions: list[dict[str, Any]] = []
 
 

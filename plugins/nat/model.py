@@ -28,17 +28,17 @@ class OvnEipSpec(Fields):
     ] = ""
     v4_ip: Annotated[str, Field("A free one when empty.", format=formats.IPV4)] = ""
     v6_ip: Annotated[str, Field("A free one when empty.", format=formats.IPV6)] = ""
-    mac_address: str = ""
+    mac_address: Annotated[str, Field("Its MAC address; generated when empty.")] = ""
 
 
 class OvnEipStatus(Status):
-    v4_ip: str = ""
-    v6_ip: str = ""
-    mac_address: str = ""
-    type: str = ""
+    v4_ip: Annotated[str, Field("Its IPv4 address.")] = ""
+    v6_ip: Annotated[str, Field("Its IPv6 address.")] = ""
+    mac_address: Annotated[str, Field("Its MAC address.")] = ""
+    type: Annotated[str, Field("nat, lrp or lsp.")] = ""
     nat: Annotated[str, Field("What it is used for: dnat, fip, lb and snat, with commas between.")] = ""
     vpc: Annotated[str, Field("The Vpc whose rules use it.")] = ""
-    ready: bool = False
+    ready: Annotated[bool, Field("It has its address and can be used.")] = False
 
 
 class OvnEip(Object):

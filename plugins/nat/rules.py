@@ -66,18 +66,22 @@ class OvnDnatRuleSpec(Fields):
     ip_type: Annotated[str, _IP_TYPE] = ""
     ip_name: Annotated[str, Field("The target. The IP object of a Pod is called POD.NAMESPACE.")] = ""
     protocol: Annotated[str, Field("tcp, udp or sctp; tcp when empty.", format=PROTOCOL)] = ""
-    internal_port: Annotated[str, Field(required="name the port of the Pod", format=PORT, stored_anyway=True)] = ""
-    external_port: Annotated[str, Field(required="name the port of the OvnEip", format=PORT, stored_anyway=True)] = ""
+    internal_port: Annotated[
+        str, Field("The port of the target.", required="name the port of the Pod", format=PORT, stored_anyway=True)
+    ] = ""
+    external_port: Annotated[
+        str, Field("The port of the external address.", required="name the port of the OvnEip", format=PORT, stored_anyway=True)
+    ] = ""
     vpc: Annotated[str, _VPC] = ""
     v4_ip: Annotated[str, Field("The target address, instead of ipName.", format=formats.IPV4)] = ""
     v6_ip: Annotated[str, Field("The target address, instead of ipName.", format=formats.IPV6)] = ""
 
 
 class BalancedPort(Fields):
-    name: str = ""
+    name: Annotated[str, Field("The name of the port in the rule's Service.")] = ""
     protocol: Annotated[str, Field("TCP, UDP or SCTP.", format=PROTOCOL)] = "TCP"
-    port: Annotated[int, _PORT_NUMBER] = 0
-    target_port: Annotated[int, _PORT_NUMBER] = 0
+    port: Annotated[int, _PORT_NUMBER, Field("The port that clients connect to.")] = 0
+    target_port: Annotated[int, _PORT_NUMBER, Field("The port of the backends.")] = 0
 
 
 class RouterLBRuleSpec(Fields):
@@ -89,42 +93,44 @@ class RouterLBRuleSpec(Fields):
         tuple[str, ...], Field("Addresses of backends, instead of selected Pods.", max_entries=1_000, format=formats.ADDRESS)
     ] = ()
     session_affinity: Annotated[str, Field("None or ClientIP.", allowed=("", "None", "ClientIP"))] = ""
-    ports: Annotated[tuple[BalancedPort, ...], Field(required="name at least one port", stored_anyway=True, max_entries=1_000)] = ()
+    ports: Annotated[
+        tuple[BalancedPort, ...], Field("The ports to balance.", required="name at least one port", stored_anyway=True, max_entries=1_000)
+    ] = ()
 
 
 class _RuleStatus(Fields):
     """What is in effect now, which may differ from ``spec``."""
 
-    vpc: str = ""
-    v4_eip: str = ""
-    v6_eip: str = ""
-    ready: bool = False
+    vpc: Annotated[str, Field("The Vpc in which the rule is in effect.")] = ""
+    v4_eip: Annotated[str, Field("The external IPv4 address.")] = ""
+    v6_eip: Annotated[str, Field("The external IPv6 address.")] = ""
+    ready: Annotated[bool, Field("The rule is in effect as spec says.")] = False
     conditions: Conditions = []
 
 
 class OvnFipStatus(_RuleStatus):
-    v4_ip: str = ""
-    v6_ip: str = ""
+    v4_ip: Annotated[str, Field("The internal IPv4 address.")] = ""
+    v6_ip: Annotated[str, Field("The internal IPv6 address.")] = ""
     mac_address: Annotated[str, Field("The MAC address of the OvnEip, if the rule is distributed.")] = ""
 
 
 class OvnSnatRuleStatus(_RuleStatus):
-    v4_ip_cidr: str = ""
-    v6_ip_cidr: str = ""
+    v4_ip_cidr: Annotated[str, Field("The IPv4 source that is translated.")] = ""
+    v6_ip_cidr: Annotated[str, Field("The IPv6 source that is translated.")] = ""
 
 
 class OvnDnatRuleStatus(_RuleStatus):
-    v4_ip: str = ""
-    v6_ip: str = ""
-    ip_name: str = ""
-    protocol: str = ""
-    internal_port: str = ""
-    external_port: str = ""
+    v4_ip: Annotated[str, Field("The internal IPv4 address.")] = ""
+    v6_ip: Annotated[str, Field("The internal IPv6 address.")] = ""
+    ip_name: Annotated[str, Field("The value of spec.ipName that is in effect.")] = ""
+    protocol: Annotated[str, Field("The value of spec.protocol that is in effect.")] = ""
+    internal_port: Annotated[str, Field("The value of spec.internalPort that is in effect.")] = ""
+    external_port: Annotated[str, Field("The value of spec.externalPort that is in effect.")] = ""
 
 
 class RouterLBRuleStatus(Fields):
-    ports: str = ""
-    service: str = ""
+    ports: Annotated[str, Field("The balanced ports, such as 80/TCP,53/UDP.")] = ""
+    service: Annotated[str, Field("The Service that the controller creates for the rule, as NAMESPACE/NAME.")] = ""
     conditions: Conditions = []
 
 

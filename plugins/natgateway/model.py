@@ -53,14 +53,14 @@ class Bfd(Fields):
 
 
 class BgpSpeaker(Fields):
-    enabled: bool = False
+    enabled: Annotated[bool, Field("Run a BGP speaker in its Pods.")] = False
     asn: Annotated[int, Field("The gateway's AS number.", minimum=1, maximum=0xFFFF_FFFF, stored_anyway=True)] = 0
     remote_asn: Annotated[int, Field("The AS number of the neighbors.", minimum=1, maximum=0xFFFF_FFFF, stored_anyway=True)] = 0
     neighbors: Annotated[tuple[str, ...], Field("The addresses of the routers.", format=formats.ADDRESS)] = ()
     hold_time: Annotated[str, Field("Such as 90s or 1m30s.")] = ""
     router_id: Annotated[str, Field("Follows from the Pod's name when empty.", format=formats.IPV4)] = ""
     password: Annotated[str, Field("For TCP MD5.")] = ""
-    enable_graceful_restart: bool = False
+    enable_graceful_restart: Annotated[bool, Field("Ask the neighbors to keep its routes while the speaker restarts.")] = False
     extra_args: Annotated[tuple[str, ...], Field("More flags of the speaker, such as --ebgp-multihop=2.")] = ()
 
 
@@ -81,10 +81,10 @@ class GatewaySpec(Fields):
     )
     qos_policy: Annotated[str, Field("A QoSPolicy with the bindingType NATGW.")] = ""
     selector: Annotated[tuple[str, ...], Field('Labels of the nodes for its Pods, each as "key: value".')] = ()
-    tolerations: tuple[Toleration, ...] = ()
+    tolerations: Annotated[tuple[Toleration, ...], Field("Like a Pod's tolerations.")] = ()
     affinity: Annotated[dict[str, Any], Field("Like a Pod's affinity.")] = {}
     annotations: Annotated[dict[str, str], Field("More annotations of its Pods.")] = {}
-    bfd: Bfd = Bfd()
+    bfd: Annotated[Bfd, Field("What happens to traffic while no Pod serves it.")] = Bfd()
     bgp_speaker: Annotated[BgpSpeaker, Field(f"Announces the EIPs that have the annotation {BGP}.")] = BgpSpeaker()
 
     @property
@@ -97,25 +97,27 @@ class GatewaySpec(Fields):
 
 
 class Workload(Fields):
-    api_version: str = ""
-    kind: str = ""
-    name: str = ""
-    nodes: tuple[str, ...] = ()
+    api_version: Annotated[str, Field("The API version of the workload.")] = ""
+    kind: Annotated[str, Field("StatefulSet or Deployment.")] = ""
+    name: Annotated[str, Field("The name of the workload.")] = ""
+    nodes: Annotated[tuple[str, ...], Field("The nodes of its Pods.")] = ()
 
 
 class GatewayStatus(Status):
-    ready: bool = False
+    ready: Annotated[bool, Field("A Pod serves it as spec says.")] = False
     lan_ip: Annotated[str, Field("spec.lanIp, or the addresses of its Pods.")] = ""
     active_pod: Annotated[str, Field("The Pod that has the EIPs.")] = ""
-    replicas: int = 0
+    replicas: Annotated[int, Field("The value of spec.replicas that is in effect.")] = 0
     qos_policy: Annotated[str, Field("The QoSPolicy that is in effect.")] = ""
-    external_subnets: tuple[str, ...] = ()
-    internal_subnets: tuple[str, ...] = ()
-    internal_cidrs: tuple[str, ...] = msgspec.field(default=(), name="internalCIDRs")
-    selector: tuple[str, ...] = ()
-    tolerations: tuple[Toleration, ...] = ()
-    affinity: dict[str, Any] = {}
-    workload: Workload = Workload()
+    external_subnets: Annotated[tuple[str, ...], Field("The external Subnet that is in effect.")] = ()
+    internal_subnets: Annotated[tuple[str, ...], Field("The value of spec.internalSubnets that is in effect.")] = ()
+    internal_cidrs: Annotated[tuple[str, ...], Field("The value of spec.internalCIDRs that is in effect.")] = msgspec.field(
+        default=(), name="internalCIDRs"
+    )
+    selector: Annotated[tuple[str, ...], Field("The value of spec.selector that is in effect.")] = ()
+    tolerations: Annotated[tuple[Toleration, ...], Field("The value of spec.tolerations that is in effect.")] = ()
+    affinity: Annotated[dict[str, Any], Field("The value of spec.affinity that is in effect.")] = {}
+    workload: Annotated[Workload, Field("The StatefulSet or Deployment of its Pods.")] = Workload()
 
 
 class VpcNatGateway(Object):
@@ -145,9 +147,9 @@ class EipSpec(Fields):
 
 
 class EipStatus(Status):
-    ready: bool = False
+    ready: Annotated[bool, Field("Its gateway has applied it as spec says.")] = False
     ip: Annotated[str, Field("Its IPv4 address, or its only one.")] = ""
-    v6ip: str = ""
+    v6ip: Annotated[str, Field("Its IPv6 address.")] = ""
     nat: Annotated[str, Field("What it is used for: dnat, fip and snat, with commas between.")] = ""
     nat_gw_dp: Annotated[str, Field("The gateway that has it.")] = ""
     qos_policy: Annotated[str, Field("The QoSPolicy that is in effect.")] = ""
@@ -186,7 +188,7 @@ def _readable(*texts: str) -> tuple[str, ...]:
 
 
 class BandwidthRule(Fields, omit_defaults=True):
-    name: Annotated[str, Field(required="give the rule a name")] = ""
+    name: Annotated[str, Field("The name of the rule.", required="give the rule a name")] = ""
     direction: Annotated[str, Field("As the interface sees it.", allowed=("ingress", "egress"), stored_anyway=True)] = ""
     rate_max: Annotated[str, Field("Mbit/s, such as 10 or 0.5.", required="give the rate in Mbit/s", stored_anyway=True)] = ""
     burst_max: Annotated[str, Field("Megabytes that may pass at once.")] = ""
@@ -199,12 +201,12 @@ class BandwidthRule(Fields, omit_defaults=True):
 class QosSpec(Fields):
     binding_type: Annotated[str, Field("What may name it.", allowed=(FOR_EIP, FOR_GATEWAY), stored_anyway=True)] = ""
     shared: Annotated[bool, Field("Several may name it. Each gets the rates for itself.")] = False
-    bandwidth_limit_rules: Annotated[tuple[BandwidthRule, ...], Field(max_entries=100)] = ()
+    bandwidth_limit_rules: Annotated[tuple[BandwidthRule, ...], Field("The rate limits.", max_entries=100)] = ()
 
 
 class QosStatus(Status):
-    binding_type: str = ""
-    shared: bool = False
+    binding_type: Annotated[str, Field("The value of spec.bindingType that is in effect.")] = ""
+    shared: Annotated[bool, Field("The value of spec.shared that is in effect.")] = False
     bandwidth_limit_rules: Annotated[tuple[BandwidthRule, ...], Field("The rules that are in effect.")] = ()
 
 

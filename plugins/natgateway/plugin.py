@@ -62,13 +62,19 @@ from ovnloom.sdk import (
     net,
 )
 from ovnloom.sdk.forwarded import PEERED_VPCS, SUBNETS_BY_BALANCING
-from ovnloom.sdk.names import ANNOTATION, BGP, LONGEST_LABEL, NO_ATTACHMENT, truncate_with_hash
+from ovnloom.sdk.names import ANNOTATION, BGP, LONGEST_LABEL, NO_ATTACHMENT, SUBNET_LABEL, truncate_with_hash
 from ovnloom.sdk.routes import ROUTED_VPCS
 from ovnloom.sdk.service_ranges import SERVICE_CIDRS
 from ovnloom.sdk.uplinks import VLANS
 from ovnloom.sdk.workloads import DAEMON_SETS, DEPLOYMENTS
 
 CONFIG_MAP_NAMES = (config.SETTINGS_MAP, config.ENABLE_MAP)
+# Kube-OVN's labels, by which scripts select gateways, EIPs and rules
+VPC_LABEL = ANNOTATION + "vpc"
+QOS_LABEL = ANNOTATION + "qos"
+GATEWAY_LABEL = ANNOTATION + "vpc-nat-gw-name"
+EIP_LABEL = ANNOTATION + "eip_v4_ip"
+PORT_LABEL = ANNOTATION + "vpc_dnat_eport"
 
 
 class NatGatewayPlugin(Plugin):
@@ -168,7 +174,7 @@ class NatGatewayPlugin(Plugin):
             return
         key, spec, pods = key_of(GATEWAYS, obj), gateway.spec, replicas.replicas_of(gateway, view)
         policy, _ = qos.bound_policy(obj, spec.qos_policy, view)
-        yield _labels(key, {"vpc": spec.vpc, "subnet": spec.subnet, "qos": policy})
+        yield _labels(key, {VPC_LABEL: spec.vpc, SUBNET_LABEL: spec.subnet, QOS_LABEL: policy})
         yield keep_valid_spec(key, gateway.applied)
         yield Annotations(key, {ACTIVE_POD: pods[0].name if pods else None})
         replicas.warn_of_failover(obj, pods, view)
@@ -208,17 +214,17 @@ class NatGatewayPlugin(Plugin):
         fields["namespace"] = spec.namespace, eips.namespace_of(eip, view)
         yield from (SpecDefault(key, field, value) for field, (written, value) in fields.items() if value and not written)
         gateway, policy = eips.gateway_for(eip, lease.subnet, view), qos.bound_policy(eip, spec.qos_policy, view)[0]
-        yield _labels(key, {"subnet": lease.subnet, "vpc-nat-gw-name": gateway, "eip_v4_ip": lease.v4, "qos": policy})
+        yield _labels(key, {SUBNET_LABEL: lease.subnet, GATEWAY_LABEL: gateway, EIP_LABEL: lease.v4, QOS_LABEL: policy})
 
     def _rule(self, rule: Rule, view: View) -> Iterator[Contribution]:
         """What a rule does is rendered with its gateway, which reads the rule's ``status``."""
         key, mapping = key_of(kind_of(rule), rule), decision.decide(rule, view).mapping
         if mapping:
-            labels = {"vpc-nat-gw-name": mapping.gateway, "eip_v4_ip": net.first_of_each_family(mapping.external)[0]}
-            yield _labels(key, {**labels, "vpc_dnat_eport": str(mapping.external_port or "")})
+            labels = {GATEWAY_LABEL: mapping.gateway, EIP_LABEL: net.first_of_each_family(mapping.external)[0]}
+            yield _labels(key, {**labels, PORT_LABEL: str(mapping.external_port or "")})
         yield Annotations(key, {EIP_OF_RULE: mapping.eip if mapping else None})
 
 
 def _labels(key: Key, values: Mapping[str, str]) -> Labels:
     """Kube-OVN's labels. One without a value is removed."""
-    return Labels(key, {ANNOTATION + name: truncate_with_hash(value, LONGEST_LABEL) or None for name, value in values.items()})
+    return Labels(key, {name: truncate_with_hash(value, LONGEST_LABEL) or None for name, value in values.items()})

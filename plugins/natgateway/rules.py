@@ -49,11 +49,11 @@ class RuleSpec(Fields):
 
 
 class RuleStatus(Status):
-    ready: bool = False
+    ready: Annotated[bool, Field("Its gateway has applied it as spec says.")] = False
     eip: Annotated[str, Field("The IptablesEIP of the rule that is in effect.")] = ""
     nat_gw_dp: Annotated[str, Field("The gateway that has the rule; empty if none is in effect.")] = ""
-    v4ip: str = ""
-    v6ip: str = ""
+    v4ip: Annotated[str, Field("The external IPv4 address.")] = ""
+    v6ip: Annotated[str, Field("The external IPv6 address.")] = ""
     redo: Annotated[str, Field("Not used.")] = ""
 
 
@@ -62,7 +62,7 @@ class FipSpec(RuleSpec):
 
 
 class FipStatus(RuleStatus):
-    internal_ip: str = ""
+    internal_ip: Annotated[str, Field("The value of spec.internalIp that is in effect.")] = ""
 
 
 class SnatSpec(RuleSpec):
@@ -72,7 +72,9 @@ class SnatSpec(RuleSpec):
 
 
 class SnatStatus(RuleStatus):
-    internal_cidr: str = msgspec.field(default="", name="internalCIDR")
+    internal_cidr: Annotated[str, Field("The value of spec.internalCIDR that is in effect.")] = msgspec.field(
+        default="", name="internalCIDR"
+    )
 
 
 class DnatSpec(FipSpec):
@@ -88,10 +90,10 @@ class DnatSpec(FipSpec):
 
 
 class DnatStatus(FipStatus):
-    protocol: str = ""
-    external_port: str = ""
-    internal_port: str = ""
-    type: str = ""
+    protocol: Annotated[str, Field("The value of spec.protocol that is in effect.")] = ""
+    external_port: Annotated[str, Field("The value of spec.externalPort that is in effect.")] = ""
+    internal_port: Annotated[str, Field("The value of spec.internalPort that is in effect.")] = ""
+    type: Annotated[str, Field("exclusive or share.")] = ""
 
 
 class IptablesFIPRule(Object):

@@ -44,10 +44,10 @@ PORT = Field(required=True, minimum=1, maximum=65535, stored_anyway=True)
 
 
 class RulePort(msgspec.Struct, rename="camel"):
-    name: str = ""
+    name: Annotated[str, Field("The name of the port in the rule's Service.")] = ""
     protocol: Annotated[str, Field("TCP, UDP or SCTP.", allowed=PROTOCOLS, stored_anyway=True)] = "TCP"
-    port: Annotated[int, PORT] = 0
-    target_port: Annotated[int | str, replace(PORT, schema={"type": "integer"})] = 0
+    port: Annotated[int, replace(PORT, description="The port that clients connect to.")] = 0
+    target_port: Annotated[int | str, replace(PORT, description="The port of the backends.", schema={"type": "integer"})] = 0
 
 
 class ServicePort(RulePort):
@@ -162,12 +162,14 @@ class SwitchLbRuleSpec(msgspec.Struct, rename="camel"):
         list[str], Field("Addresses that answer, instead of selected pods.", max_entries=1_000, format=formats.ADDRESS)
     ] = []
     session_affinity: Annotated[str, Field("None or ClientIP.", allowed=("", "None", "ClientIP"))] = ""
-    ports: Annotated[list[RulePort], Field(required="name at least one port", stored_anyway=True, max_entries=1_000)] = []
+    ports: Annotated[
+        list[RulePort], Field("The ports to balance.", required="name at least one port", stored_anyway=True, max_entries=1_000)
+    ] = []
 
 
 class RuleStatus(Status):
-    ports: str = ""
-    service: str = ""
+    ports: Annotated[str, Field("The balanced ports, such as 80/TCP,53/UDP.")] = ""
+    service: Annotated[str, Field("The Service that the controller creates for the rule, as NAMESPACE/NAME.")] = ""
 
 
 class SwitchLbRule(Object):

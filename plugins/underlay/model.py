@@ -25,8 +25,8 @@ NIC = formats.Format("the name of a NIC", "eth1", _check_nic_name)
 
 
 class CustomInterface(Fields):
-    interface: Annotated[str, Field(format=NIC, pattern=_NIC_PATTERN, max_length=_MAX_NIC_NAME)] = ""
-    nodes: tuple[str, ...] = ()
+    interface: Annotated[str, Field("The NIC that leads to the network.", format=NIC, pattern=_NIC_PATTERN, max_length=_MAX_NIC_NAME)] = ""
+    nodes: Annotated[tuple[str, ...], Field("The nodes that use this NIC.")] = ()
 
 
 class ProviderNetworkSpec(Fields):
@@ -41,7 +41,7 @@ class ProviderNetworkSpec(Fields):
         ),
     ] = ""
     custom_interfaces: Annotated[tuple[CustomInterface, ...], Field("Nodes with another NIC.", max_entries=1000)] = ()
-    node_selector: LabelSelector | None = None
+    node_selector: Annotated[LabelSelector | None, Field("The nodes that are in the network; all but excludeNodes when empty.")] = None
     exclude_nodes: Annotated[tuple[str, ...], Field("Nodes that are not in the network. Ignored if nodeSelector is set.")] = ()
     exchange_link_name: Annotated[bool, Field("The bridge gets the NIC's name, and the NIC gets the bridge's.")] = False
     vlan_interfaces: Annotated[tuple[str, ...], Field("VLAN interfaces of the node whose addresses move onto the bridge.")] = ()
@@ -50,10 +50,10 @@ class ProviderNetworkSpec(Fields):
 
 
 class ProviderNetworkStatus(Fields):
-    ready: bool = False
-    ready_nodes: tuple[str, ...] = ()
-    not_ready_nodes: tuple[str, ...] = ()
-    vlans: tuple[str, ...] = ()
+    ready: Annotated[bool, Field("It has nodes, and all of them are connected.")] = False
+    ready_nodes: Annotated[tuple[str, ...], Field("The nodes that are connected.")] = ()
+    not_ready_nodes: Annotated[tuple[str, ...], Field("The nodes that should be connected, and are not.")] = ()
+    vlans: Annotated[tuple[str, ...], Field("Its Vlans, without those that conflict.")] = ()
     conditions: list[dict[str, Any]] = []  # one for each node, with its name in ``node``
 
 
@@ -129,8 +129,8 @@ class VlanSpec(Fields):
 
 
 class VlanStatus(Fields):
-    subnets: tuple[str, ...] = ()
-    conflict: bool = False
+    subnets: Annotated[tuple[str, ...], Field("The Subnets on this Vlan.")] = ()
+    conflict: Annotated[bool, Field("An older Vlan has the same ID in this network, and wins.")] = False
     conditions: list[dict[str, Any]] = []
 
 

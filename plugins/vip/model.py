@@ -36,9 +36,9 @@ class VipSpec(Fields):
         str, Field("The Subnet that the address is of.", required="name the Subnet that the address is of", stored_anyway=True)
     ] = ""
     type: Annotated[str, Field("Empty, switch_lb_vip or kube_host_vm_vip.", allowed=(SHARED, LOAD_BALANCER, VIRTUAL_MACHINE))] = ""
-    v4ip: Annotated[str, Field(format=formats.IPV4)] = ""
-    v6ip: Annotated[str, Field(format=formats.IPV6)] = ""
-    mac_address: str = ""
+    v4ip: Annotated[str, Field("Its IPv4 address; a free one when empty.", format=formats.IPV4)] = ""
+    v6ip: Annotated[str, Field("Its IPv6 address; a free one when empty.", format=formats.IPV6)] = ""
+    mac_address: Annotated[str, Field("Its MAC address; generated when empty.")] = ""
     selector: Annotated[
         tuple[str, ...],
         Field(
@@ -47,15 +47,15 @@ class VipSpec(Fields):
             format=formats.Format("key:value", "app:web", _label),
         ),
     ] = ()
-    attach_subnets: tuple[str, ...] = ()
+    attach_subnets: Annotated[tuple[str, ...], Field("For switch_lb_vip: more Subnets whose Pods can use the rules of its Vpc.")] = ()
 
 
 class VipStatus(Fields):
-    v4ip: str = ""
-    v6ip: str = ""
-    mac: str = ""
-    type: str = ""
-    selector: tuple[str, ...] = ()
+    v4ip: Annotated[str, Field("Its IPv4 address.")] = ""
+    v6ip: Annotated[str, Field("Its IPv6 address.")] = ""
+    mac: Annotated[str, Field("Its MAC address; empty for switch_lb_vip.")] = ""
+    type: Annotated[str, Field("The value of spec.type that is in effect.")] = ""
+    selector: Annotated[tuple[str, ...], Field("The value of spec.selector that is in effect.")] = ()
     conditions: list[dict[str, Any]] = []
 
 

@@ -73,13 +73,18 @@ DESTINATION = formats.Format("an address or a CIDR block", "10.0.0.0/24", destin
 
 class StaticRoute(msgspec.Struct, rename="camel"):
     policy: Annotated[str, Field("policyDst or policySrc", allowed=tuple(ROUTE_POLICIES))] = ""
-    cidr: Annotated[str, Field(required="write it like 10.0.0.0/24", format=DESTINATION, stored_anyway=True)] = ""
-    next_hop_ip: Annotated[str, Field(required="name the next router's address", format=formats.ADDRESS, stored_anyway=True)] = (
-        msgspec.field(default="", name="nextHopIP")
-    )
-    ecmp_mode: str = ""
-    bfd_id: str = ""
-    route_table: str = ""
+    cidr: Annotated[
+        str,
+        Field(
+            "The destination, or with policySrc the source.", required="write it like 10.0.0.0/24", format=DESTINATION, stored_anyway=True
+        ),
+    ] = ""
+    next_hop_ip: Annotated[
+        str, Field("The address of the next router.", required="name the next router's address", format=formats.ADDRESS, stored_anyway=True)
+    ] = msgspec.field(default="", name="nextHopIP")
+    ecmp_mode: Annotated[str, Field("normal, ecmp or ecmp_symmetric_reply. Routes with the same cidr share the traffic in each mode.")] = ""
+    bfd_id: Annotated[str, Field("Any text: skip the route while its next hop, in an external Subnet, does not answer BFD.")] = ""
+    route_table: Annotated[str, Field("Only for Subnets with this routeTable.")] = ""
 
 
 class LearnedRoute(StaticRoute):
@@ -87,10 +92,10 @@ class LearnedRoute(StaticRoute):
 
 
 class PolicyRoute(msgspec.Struct, rename="camel"):
-    priority: Annotated[int, Field(minimum=0, maximum=32767)] = 0
-    match: str = ""
+    priority: Annotated[int, Field("The highest one that matches wins.", minimum=0, maximum=32767)] = 0
+    match: Annotated[str, Field("An expression of OVN, such as ip4.src == 10.0.1.0/24.")] = ""
     action: Annotated[str, Field("allow, drop or reroute", allowed=ACTIONS)] = ""
-    next_hop_ip: str = msgspec.field(default="", name="nextHopIP")
+    next_hop_ip: Annotated[str, Field("For reroute: the next hops, separated by commas.")] = msgspec.field(default="", name="nextHopIP")
 
     @property
     def next_hops(self) -> list[str]:
@@ -98,53 +103,57 @@ class PolicyRoute(msgspec.Struct, rename="camel"):
 
 
 class Peering(Fields):
-    remote_vpc: str = ""
-    local_connect_ip: str = msgspec.field(default="", name="localConnectIP")
+    remote_vpc: Annotated[str, Field("The other Vpc.")] = ""
+    local_connect_ip: Annotated[str, Field('The address of this side of the link, such as 169.254.0.1/30; "v4,v6" for both families.')] = (
+        msgspec.field(default="", name="localConnectIP")
+    )
 
 
 class BfdPort(msgspec.Struct, rename="camel", frozen=True):
-    enabled: Annotated[bool, Field(default=False)] = False
-    ip: str = ""
-    node_selector: LabelSelector | None = None
+    enabled: Annotated[bool, Field("Ignored, with a warning.", default=False)] = False
+    ip: Annotated[str, Field("Ignored.")] = ""
+    node_selector: Annotated[LabelSelector | None, Field("Ignored.")] = None
 
 
 class VpcSpec(CommonVpcSpec, rename="camel"):
-    static_routes: Annotated[list[StaticRoute], Field(max_entries=2_500)] = []
-    policy_routes: Annotated[list[PolicyRoute], Field(max_entries=2_500)] = []
-    vpc_peerings: list[Peering] = []
-    enable_bfd: bool = False
+    static_routes: Annotated[list[StaticRoute], Field("Static routes of its router.", max_entries=2_500)] = []
+    policy_routes: Annotated[list[PolicyRoute], Field("Routing policies of its router. They override the routes.", max_entries=2_500)] = []
+    vpc_peerings: Annotated[list[Peering], Field("Links to other Vpcs. Both sides must list each other.")] = []
+    enable_bfd: Annotated[bool, Field("Monitor the next hops in external Subnets by BFD.")] = False
     # This plugin ignores it. It is declared for plugins that support it.
-    bfd_port: BfdPort | None = None
+    bfd_port: Annotated[BfdPort | None, Field("Ignored: it needs Kube-OVN's patch to OVN.")] = None
 
 
 class AppliedBfdPort(Fields):
-    name: str = ""
-    ip: str = ""
-    nodes: tuple[str, ...] = ()
+    name: Annotated[str, Field("Not used.")] = ""
+    ip: Annotated[str, Field("Not used.")] = ""
+    nodes: Annotated[tuple[str, ...], Field("Not used.")] = ()
 
 
 class VpcStatus(Status):
     """Kube-OVN's fields, including those that ovnloom does not write."""
 
     standby: Annotated[bool, Field("Its router exists: Subnets may use it.")] = False
-    default: bool = False
-    default_logical_switch: str = ""
-    router: str = ""
-    subnets: tuple[str, ...] = ()
-    vpc_peerings: tuple[str, ...] = ()
-    enable_external: bool = False
-    extra_external_subnets: tuple[str, ...] = ()
-    enable_bfd: bool = False
-    bfd_port: AppliedBfdPort = AppliedBfdPort()
-    tcp_load_balancer: str = ""
-    tcp_session_load_balancer: str = ""
-    udp_load_balancer: str = ""
-    udp_session_load_balancer: str = ""
-    sctp_load_balancer: str = ""
-    sctp_session_load_balancer: str = ""
+    default: Annotated[bool, Field("It is the cluster's default Vpc.")] = False
+    default_logical_switch: Annotated[str, Field("Its default Subnet.")] = ""
+    router: Annotated[str, Field("The name of its logical router in OVN.")] = ""
+    subnets: Annotated[tuple[str, ...], Field("Its Subnets.")] = ()
+    vpc_peerings: Annotated[tuple[str, ...], Field("The Vpcs that it is linked to.")] = ()
+    enable_external: Annotated[bool, Field("Its router has a port in an external Subnet.")] = False
+    extra_external_subnets: Annotated[tuple[str, ...], Field("Those of spec.extraExternalSubnets in which it has a port.")] = ()
+    enable_bfd: Annotated[bool, Field("spec.enableBfd is set, and it has an external port.")] = False
+    bfd_port: Annotated[AppliedBfdPort, Field("Not used.")] = AppliedBfdPort()
+    tcp_load_balancer: Annotated[str, Field("Not used.")] = ""
+    tcp_session_load_balancer: Annotated[str, Field("Not used.")] = ""
+    udp_load_balancer: Annotated[str, Field("Not used.")] = ""
+    udp_session_load_balancer: Annotated[str, Field("Not used.")] = ""
+    sctp_load_balancer: Annotated[str, Field("Not used.")] = ""
+    sctp_session_load_balancer: Annotated[str, Field("Not used.")] = ""
 
 
 class Vpc(CommonVpc):
+    """An isolated network: a logical router with its own Subnets, routes and policies."""
+
     spec: VpcSpec = msgspec.field(default_factory=VpcSpec)
     status: msgspec.Raw = msgspec.Raw(b"{}")
 

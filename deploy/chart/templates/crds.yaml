@@ -112,6 +112,7 @@ spec:
                 description: The addresses of the Vpc's external port, one of each family.
                 type: string
               vpc:
+                description: The Vpc that the routes lead to.
                 type: string
               subnet:
                 description: The external Subnet of the next hops.
@@ -205,11 +206,13 @@ spec:
             type: object
             properties:
               resolvedNames:
+                description: The names that were resolved, with their addresses.
                 type: array
                 items:
                   type: object
                   properties:
                     dnsName:
+                      description: A name that matches spec.name.
                       type: string
                       maxLength: 254
                       pattern: ^(\*\.)?([a-z0-9]([-a-z0-9]{0,61}[a-z0-9])?\.){2,}$
@@ -238,18 +241,23 @@ spec:
                       x-kubernetes-list-map-keys:
                       - type
                     resolutionFailures:
+                      description: How many lookups have failed. Unless it is 0, policies ignore the addresses.
                       type: integer
                     resolvedAddresses:
+                      description: The addresses in the answers.
                       type: array
                       items:
                         type: object
                         properties:
                           ip:
+                            description: An IPv4 or IPv6 address.
                             type: string
                           lastLookupTime:
+                            description: When it was last seen in an answer.
                             type: string
                             format: date-time
                           ttlSeconds:
+                            description: How long it is valid from then on.
                             type: integer
                         required:
                         - ip
@@ -407,23 +415,31 @@ spec:
                 items:
                   type: string
               v4AvailableIPs:
+                description: How many IPv4 addresses are free.
                 type: number
               v4AvailableIPRange:
+                description: The free IPv4 addresses, as ranges.
                 type: string
               v4UsingIPs:
+                description: How many IPv4 addresses are in use.
                 type: number
               v4UsingIPRange:
+                description: The IPv4 addresses in use, as ranges.
                 type: string
               v6AvailableIPs:
+                description: How many IPv6 addresses are free.
                 type: number
               v6Available:
                 description: The same as text. As a number kubectl would show 1.8446744073709552e+19 for a /64.
                 type: string
               v6AvailableIPRange:
+                description: The free IPv6 addresses, as ranges.
                 type: string
               v6UsingIPs:
+                description: How many IPv6 addresses are in use.
                 type: number
               v6UsingIPRange:
+                description: The IPv6 addresses in use, as ranges.
                 type: string
               conditions:
                 type: array
@@ -481,39 +497,49 @@ spec:
             type: object
             properties:
               podName:
+                description: The Pod, virtual machine or node that holds the addresses.
                 type: string
               namespace:
+                description: The Namespace of the holder.
                 type: string
               subnet:
                 description: The Subnet the addresses belong to.
                 type: string
               nodeName:
+                description: The node of the holder.
                 type: string
               ipAddress:
                 description: '"v4,v6" for both families.'
                 type: string
               v4IpAddress:
+                description: 'The IPv4 address. In a reservation: a free one when empty.'
                 type: string
               v6IpAddress:
+                description: 'The IPv6 address. In a reservation: a free one when empty.'
                 type: string
               macAddress:
+                description: The MAC address.
                 type: string
               podType:
                 description: Empty, StatefulSet or VirtualMachine.
                 type: string
               attachIps:
+                description: Not used.
                 type: array
                 items:
                   type: string
               attachMacs:
+                description: Not used.
                 type: array
                 items:
                   type: string
               attachSubnets:
+                description: Not used.
                 type: array
                 items:
                   type: string
               containerID:
+                description: Not used.
                 type: string
 ---
 apiVersion: apiextensions.k8s.io/v1
@@ -634,6 +660,7 @@ spec:
                   - type
                   - status
               ready:
+                description: Its gateway has applied it as spec says.
                 type: boolean
               eip:
                 description: The IptablesEIP of the rule that is in effect.
@@ -642,21 +669,28 @@ spec:
                 description: The gateway that has the rule; empty if none is in effect.
                 type: string
               v4ip:
+                description: The external IPv4 address.
                 type: string
               v6ip:
+                description: The external IPv6 address.
                 type: string
               redo:
                 description: Not used.
                 type: string
               internalIp:
+                description: The value of spec.internalIp that is in effect.
                 type: string
               protocol:
+                description: The value of spec.protocol that is in effect.
                 type: string
               externalPort:
+                description: The value of spec.externalPort that is in effect.
                 type: string
               internalPort:
+                description: The value of spec.internalPort that is in effect.
                 type: string
               type:
+                description: exclusive or share.
                 type: string
 ---
 apiVersion: apiextensions.k8s.io/v1
@@ -766,11 +800,13 @@ spec:
                   - type
                   - status
               ready:
+                description: Its gateway has applied it as spec says.
                 type: boolean
               ip:
                 description: Its IPv4 address, or its only one.
                 type: string
               v6ip:
+                description: Its IPv6 address.
                 type: string
               nat:
                 description: 'What it is used for: dnat, fip and snat, with commas between.'
@@ -874,6 +910,7 @@ spec:
                   - type
                   - status
               ready:
+                description: Its gateway has applied it as spec says.
                 type: boolean
               eip:
                 description: The IptablesEIP of the rule that is in effect.
@@ -882,13 +919,16 @@ spec:
                 description: The gateway that has the rule; empty if none is in effect.
                 type: string
               v4ip:
+                description: The external IPv4 address.
                 type: string
               v6ip:
+                description: The external IPv6 address.
                 type: string
               redo:
                 description: Not used.
                 type: string
               internalIp:
+                description: The value of spec.internalIp that is in effect.
                 type: string
 ---
 apiVersion: apiextensions.k8s.io/v1
@@ -980,6 +1020,7 @@ spec:
                   - type
                   - status
               ready:
+                description: Its gateway has applied it as spec says.
                 type: boolean
               eip:
                 description: The IptablesEIP of the rule that is in effect.
@@ -988,13 +1029,16 @@ spec:
                 description: The gateway that has the rule; empty if none is in effect.
                 type: string
               v4ip:
+                description: The external IPv4 address.
                 type: string
               v6ip:
+                description: The external IPv6 address.
                 type: string
               redo:
                 description: Not used.
                 type: string
               internalCIDR:
+                description: The value of spec.internalCIDR that is in effect.
                 type: string
 ---
 apiVersion: apiextensions.k8s.io/v1
@@ -1083,8 +1127,10 @@ spec:
                 description: tcp, udp or sctp; tcp when empty.
                 type: string
               internalPort:
+                description: The port of the target.
                 type: string
               externalPort:
+                description: The port of the external address.
                 type: string
               vpc:
                 description: The Vpc of the addresses below; without them it follows from ipName.
@@ -1099,12 +1145,16 @@ spec:
             type: object
             properties:
               vpc:
+                description: The Vpc in which the rule is in effect.
                 type: string
               v4Eip:
+                description: The external IPv4 address.
                 type: string
               v6Eip:
+                description: The external IPv6 address.
                 type: string
               ready:
+                description: The rule is in effect as spec says.
                 type: boolean
               conditions:
                 type: array
@@ -1132,16 +1182,22 @@ spec:
                   - type
                   - status
               v4Ip:
+                description: The internal IPv4 address.
                 type: string
               v6Ip:
+                description: The internal IPv6 address.
                 type: string
               ipName:
+                description: The value of spec.ipName that is in effect.
                 type: string
               protocol:
+                description: The value of spec.protocol that is in effect.
                 type: string
               internalPort:
+                description: The value of spec.internalPort that is in effect.
                 type: string
               externalPort:
+                description: The value of spec.externalPort that is in effect.
                 type: string
 ---
 apiVersion: apiextensions.k8s.io/v1
@@ -1219,6 +1275,7 @@ spec:
                 description: A free one when empty.
                 type: string
               macAddress:
+                description: Its MAC address; generated when empty.
                 type: string
             x-kubernetes-validations:
             - rule: '(has(self.type) && self.type != '''' ? self.type : ''nat'') == (has(oldSelf.type) && oldSelf.type != '''' ? oldSelf.type
@@ -1253,12 +1310,16 @@ spec:
                   - type
                   - status
               v4Ip:
+                description: Its IPv4 address.
                 type: string
               v6Ip:
+                description: Its IPv6 address.
                 type: string
               macAddress:
+                description: Its MAC address.
                 type: string
               type:
+                description: nat, lrp or lsp.
                 type: string
               nat:
                 description: 'What it is used for: dnat, fip, lb and snat, with commas between.'
@@ -1267,6 +1328,7 @@ spec:
                 description: The Vpc whose rules use it.
                 type: string
               ready:
+                description: It has its address and can be used.
                 type: boolean
 ---
 apiVersion: apiextensions.k8s.io/v1
@@ -1365,12 +1427,16 @@ spec:
             type: object
             properties:
               vpc:
+                description: The Vpc in which the rule is in effect.
                 type: string
               v4Eip:
+                description: The external IPv4 address.
                 type: string
               v6Eip:
+                description: The external IPv6 address.
                 type: string
               ready:
+                description: The rule is in effect as spec says.
                 type: boolean
               conditions:
                 type: array
@@ -1398,8 +1464,10 @@ spec:
                   - type
                   - status
               v4Ip:
+                description: The internal IPv4 address.
                 type: string
               v6Ip:
+                description: The internal IPv6 address.
                 type: string
               macAddress:
                 description: The MAC address of the OvnEip, if the rule is distributed.
@@ -1481,12 +1549,16 @@ spec:
             type: object
             properties:
               vpc:
+                description: The Vpc in which the rule is in effect.
                 type: string
               v4Eip:
+                description: The external IPv4 address.
                 type: string
               v6Eip:
+                description: The external IPv6 address.
                 type: string
               ready:
+                description: The rule is in effect as spec says.
                 type: boolean
               conditions:
                 type: array
@@ -1514,8 +1586,10 @@ spec:
                   - type
                   - status
               v4IpCidr:
+                description: The IPv4 source that is translated.
                 type: string
               v6IpCidr:
+                description: The IPv6 source that is translated.
                 type: string
 ---
 apiVersion: apiextensions.k8s.io/v1
@@ -1562,12 +1636,16 @@ spec:
             type: object
             properties:
               namespace:
+                description: The Namespace of the pod.
                 type: string
               podName:
+                description: The name of the pod.
                 type: string
               podUid:
+                description: The uid of the pod. Another pod of that name gets nothing.
                 type: string
               nodeName:
+                description: The node whose agent applies it.
                 type: string
               plugin:
                 description: The plugin that wrote this, and reads it on the node.
@@ -1582,19 +1660,24 @@ spec:
                   type: object
                   properties:
                     name:
+                      description: Its name in the pod.
                       type: string
                     subnet:
+                      description: The Subnet that it is in.
                       type: string
                     provider:
+                      description: The provider in the names of its annotations and its port.
                       type: string
                     nic:
                       description: The device of the node, for a macvlan.
                       type: string
                     addresses:
+                      description: Fixed addresses; free ones when empty.
                       type: array
                       items:
                         type: string
                     addressed:
+                      description: 'false: a macvlan without addresses.'
                       type: boolean
               entries:
                 description: What the plugin tells the node, as JSON by name.
@@ -1680,14 +1763,17 @@ spec:
                   type: object
                   properties:
                     interface:
+                      description: The NIC that leads to the network.
                       type: string
                       maxLength: 15
                       pattern: ^[^/\s]+$
                     nodes:
+                      description: The nodes that use this NIC.
                       type: array
                       items:
                         type: string
               nodeSelector:
+                description: The nodes that are in the network; all but excludeNodes when empty.
                 type: object
                 properties:
                   matchExpressions:
@@ -1736,16 +1822,20 @@ spec:
             type: object
             properties:
               ready:
+                description: It has nodes, and all of them are connected.
                 type: boolean
               readyNodes:
+                description: The nodes that are connected.
                 type: array
                 items:
                   type: string
               notReadyNodes:
+                description: The nodes that should be connected, and are not.
                 type: array
                 items:
                   type: string
               vlans:
+                description: Its Vlans, without those that conflict.
                 type: array
                 items:
                   type: string
@@ -1893,11 +1983,13 @@ spec:
                 description: Several may name it. Each gets the rates for itself.
                 type: boolean
               bandwidthLimitRules:
+                description: The rate limits.
                 type: array
                 items:
                   type: object
                   properties:
                     name:
+                      description: The name of the rule.
                       type: string
                     direction:
                       description: As the interface sees it.
@@ -1951,8 +2043,10 @@ spec:
                   - type
                   - status
               bindingType:
+                description: The value of spec.bindingType that is in effect.
                 type: string
               shared:
+                description: The value of spec.shared that is in effect.
                 type: boolean
               bandwidthLimitRules:
                 description: The rules that are in effect.
@@ -1961,6 +2055,7 @@ spec:
                   type: object
                   properties:
                     name:
+                      description: The name of the rule.
                       type: string
                     direction:
                       description: As the interface sees it.
@@ -2067,25 +2162,31 @@ spec:
                 - rule: self == '' || self == 'None' || self == 'ClientIP'
                   messageExpression: '"''" + self + "'' is unknown; choose None or ClientIP, or leave it out"'
               ports:
+                description: The ports to balance.
                 type: array
                 items:
                   type: object
                   properties:
                     name:
+                      description: The name of the port in the rule's Service.
                       type: string
                     protocol:
                       description: TCP, UDP or SCTP.
                       type: string
                     port:
+                      description: The port that clients connect to.
                       type: integer
                     targetPort:
+                      description: The port of the backends.
                       type: integer
           status:
             type: object
             properties:
               ports:
+                description: The balanced ports, such as 80/TCP,53/UDP.
                 type: string
               service:
+                description: The Service that the controller creates for the rule, as NAMESPACE/NAME.
                 type: string
               conditions:
                 type: array
@@ -2158,6 +2259,7 @@ spec:
                 description: Whether Pods of this group may talk to each other.
                 type: boolean
               ingressRules:
+                description: Rules for traffic to the group's Pods.
                 type: array
                 items:
                   type: object
@@ -2193,17 +2295,22 @@ spec:
                       description: An address or CIDR block.
                       type: string
                     remoteSecurityGroup:
+                      description: The SecurityGroup of the peers, with remoteType securityGroup.
                       type: string
                     localAddress:
                       description: An address or CIDR block of the pod's side; empty means each.
                       type: string
                     portRangeMin:
+                      description: The first destination port. Required for tcp and udp.
                       type: integer
                     portRangeMax:
+                      description: The last destination port. Required for tcp and udp.
                       type: integer
                     sourcePortRangeMin:
+                      description: The first source port, for tcp and udp; all ports when empty.
                       type: integer
                     sourcePortRangeMax:
+                      description: The last source port.
                       type: integer
                     policy:
                       description: allow, drop (or deny, which is the same) or (in tier 0) pass.
@@ -2213,6 +2320,7 @@ spec:
                       - rule: self == 'allow' || self == 'drop' || self == 'deny' || self == 'pass'
                         messageExpression: '"''" + self + "'' is unknown; choose allow, drop, deny or pass"'
               egressRules:
+                description: Rules for traffic from the group's Pods.
                 type: array
                 items:
                   type: object
@@ -2248,17 +2356,22 @@ spec:
                       description: An address or CIDR block.
                       type: string
                     remoteSecurityGroup:
+                      description: The SecurityGroup of the peers, with remoteType securityGroup.
                       type: string
                     localAddress:
                       description: An address or CIDR block of the pod's side; empty means each.
                       type: string
                     portRangeMin:
+                      description: The first destination port. Required for tcp and udp.
                       type: integer
                     portRangeMax:
+                      description: The last destination port. Required for tcp and udp.
                       type: integer
                     sourcePortRangeMin:
+                      description: The first source port, for tcp and udp; all ports when empty.
                       type: integer
                     sourcePortRangeMax:
+                      description: The last source port.
                       type: integer
                     policy:
                       description: allow, drop (or deny, which is the same) or (in tier 0) pass.
@@ -2271,17 +2384,22 @@ spec:
             type: object
             properties:
               portGroup:
+                description: The name of its port group in OVN.
                 type: string
               allowSameGroupTraffic:
+                description: The value of spec.allowSameGroupTraffic that is in effect.
                 type: boolean
               ingressMd5:
                 description: Changes when the rules do.
                 type: string
               egressMd5:
+                description: Changes when the egress rules do.
                 type: string
               ingressLastSyncSuccess:
+                description: The group has no errors or warnings.
                 type: boolean
               egressLastSyncSuccess:
+                description: The same as ingressLastSyncSuccess.
                 type: boolean
 ---
 apiVersion: apiextensions.k8s.io/v1
@@ -2394,6 +2512,7 @@ spec:
                 description: The Vpc it belongs to; ovn-cluster when empty.
                 type: string
               vlan:
+                description: The Vlan that puts it on a physical network; an overlay when empty.
                 type: string
               namespaces:
                 description: Namespaces whose Pods get their address here.
@@ -2401,6 +2520,7 @@ spec:
                 items:
                   type: string
               namespaceSelectors:
+                description: Like namespaces, by their labels.
                 type: array
                 items:
                   type: object
@@ -2443,52 +2563,69 @@ spec:
                 - rule: self == '' || self == 'distributed' || self == 'centralized'
                   messageExpression: '"''" + self + "'' is unknown; choose distributed or centralized, or leave it out"'
               gatewayNode:
+                description: The gateway nodes if gatewayType is centralized, separated by commas. NODE:ADDRESS sets the source of NAT.
                 type: string
               logicalGateway:
+                description: 'On a VLAN: the gateway is the Vpc''s router, not one in the physical network.'
                 type: boolean
               enableLb:
+                description: 'false: kube-proxy, not OVN, balances Services for its Pods.'
                 type: boolean
               mtu:
                 description: Bytes; 0 leaves it to the agent.
                 type: integer
               disableGatewayCheck:
+                description: 'On a VLAN: Pods start even if the gateway does not answer.'
                 type: boolean
               allowSubnets:
+                description: CIDR blocks that may reach it although it is private.
                 type: array
                 items:
                   type: string
               acls:
+                description: ACLs of its logical switch, in OVN's terms.
                 type: array
                 items:
                   type: object
                   properties:
                     direction:
+                      description: to-lport (towards a Pod) or from-lport (from a Pod).
                       type: string
                     priority:
+                      description: The highest one that matches wins.
                       type: integer
                     match:
+                      description: An expression of OVN, such as ip4.src == 10.0.0.0/8.
                       type: string
                     action:
+                      description: allow-related, allow-stateless, allow, drop, reject or pass.
                       type: string
               allowEWTraffic:
+                description: Allow traffic within the Subnet, at priority 1900 among acls.
                 type: boolean
               vips:
+                description: Virtual addresses that Pods share by the annotation port_vips.
                 type: array
                 items:
                   type: string
               externalEgressGateway:
+                description: A router in the nodes' network that gets outgoing traffic, without natOutgoing.
                 type: string
               natOutgoingPolicyRules:
+                description: Exceptions to natOutgoing. The first rule that matches wins.
                 type: array
                 items:
                   type: object
                   properties:
                     match:
+                      description: The traffic that the rule is for.
                       type: object
                       properties:
                         srcIPs:
+                          description: 'Sources: addresses or CIDR blocks, separated by commas; all when empty.'
                           type: string
                         dstIPs:
+                          description: 'Destinations: addresses or CIDR blocks, separated by commas; all when empty.'
                           type: string
                     action:
                       description: nat or forward
@@ -2498,15 +2635,20 @@ spec:
                       - rule: self == '' || self == 'nat' || self == 'forward'
                         messageExpression: '"''" + self + "'' is unknown; choose nat or forward, or leave it out"'
               u2oInterconnection:
+                description: 'On a VLAN: connect it to the Vpc''s router too, so that it reaches overlay Subnets.'
                 type: boolean
               u2oInterconnectionIP:
+                description: The router's address for u2oInterconnection; a free one when empty.
                 type: string
               u2oFeatures:
+                description: Options of u2oInterconnection.
                 type: object
                 properties:
                   overlayOnlyRouting:
+                    description: Only traffic to overlay Subnets takes the Vpc's router, not that to other VLANs.
                     type: boolean
               gatewayNodeSelectors:
+                description: Gateway nodes by their labels, if gatewayNode is empty.
                 type: array
                 items:
                   type: object
@@ -2533,30 +2675,43 @@ spec:
                         type: string
                   x-kubernetes-map-type: atomic
               enableDHCP:
+                description: OVN answers DHCP requests of its Pods.
                 type: boolean
               dhcpV4Options:
+                description: DHCPv4 options, such as lease_time=3600,dns_server=10.96.0.10.
                 type: string
               dhcpV6Options:
+                description: DHCPv6 options, written like dhcpV4Options.
                 type: string
               enableIPv6RA:
+                description: The router sends IPv6 router advertisements.
                 type: boolean
               ipv6RAConfigs:
+                description: Their options, such as address_mode=slaac,max_interval=30.
                 type: string
               enableMulticastSnoop:
+                description: Multicast goes only to Pods that have joined the group.
                 type: boolean
               enableEcmp:
+                description: All gateway nodes share the traffic, instead of one at a time.
                 type: boolean
               enableExternalLBAddress:
+                description: 'On a VLAN: a load balancer such as MetalLB may announce its addresses.'
                 type: boolean
               disableInterConnection:
+                description: Do not advertise it to interconnected clusters.
                 type: boolean
               nodeNetwork:
+                description: The network for its tunnels, from the Nodes' annotation node_networks.
                 type: string
               routeTable:
+                description: The table of the Vpc's staticRoutes that its outgoing traffic uses.
                 type: string
               policyRoutingPriority:
+                description: 'For externalEgressGateway: the priority of the nodes'' routing rule, 2 to 32765.'
                 type: integer
               policyRoutingTableID:
+                description: 'For externalEgressGateway: a routing table of the nodes that only this Subnet uses.'
                 type: integer
           status:
             type: object
@@ -2587,56 +2742,77 @@ spec:
                   - type
                   - status
               activateGateway:
+                description: The active gateway node, if it is centralized and has no ECMP.
                 type: string
               dhcpV4OptionsUUID:
+                description: The UUID of its DHCPv4 options in OVN.
                 type: string
               dhcpV6OptionsUUID:
+                description: The UUID of its DHCPv6 options in OVN.
                 type: string
               mcastQuerierIP:
+                description: The source of multicast queries, with enableMulticastSnoop.
                 type: string
               mcastQuerierMAC:
+                description: The MAC address of these queries.
                 type: string
               natOutgoingPolicyRules:
+                description: The rules that are in effect.
                 type: array
                 items:
                   type: object
                   properties:
                     ruleID:
+                      description: Changes when the rule does.
                       type: string
                     action:
                       description: nat or forward
                       type: string
                     match:
+                      description: The traffic that the rule is for.
                       type: object
                       properties:
                         srcIPs:
+                          description: 'Sources: addresses or CIDR blocks, separated by commas; all when empty.'
                           type: string
                         dstIPs:
+                          description: 'Destinations: addresses or CIDR blocks, separated by commas; all when empty.'
                           type: string
               u2oInterconnectionIP:
+                description: The router's address for u2oInterconnection.
                 type: string
               u2oInterconnectionMAC:
+                description: The router's MAC address for u2oInterconnection.
                 type: string
               u2oInterconnectionVPC:
+                description: The Vpc of that router.
                 type: string
               v4availableIPs:
+                description: How many IPv4 addresses are free.
                 type: number
               v4availableIPrange:
+                description: The free IPv4 addresses, as ranges.
                 type: string
               v4usingIPs:
+                description: How many IPv4 addresses are in use.
                 type: number
               v4usingIPrange:
+                description: The IPv4 addresses in use, as ranges.
                 type: string
               v6availableIPs:
+                description: How many IPv6 addresses are free.
                 type: number
               v6available:
                 description: The same as text. As a number kubectl would show 1.8446744073709552e+19 for a /64.
                 type: string
               v6availableIPrange:
+                description: The free IPv6 addresses, as ranges.
                 type: string
               v6usingIPs:
+                description: How many IPv6 addresses are in use.
                 type: number
               v6usingIPrange:
+                description: The IPv6 addresses in use, as ranges.
                 type: string
 ---
 apiVersion: apiextensions.k8s.io/v1
@@ -2714,18 +2890,22 @@ spec:
                 - rule: self == '' || self == 'None' || self == 'ClientIP'
                   messageExpression: '"''" + self + "'' is unknown; choose None or ClientIP, or leave it out"'
               ports:
+                description: The ports to balance.
                 type: array
                 items:
                   type: object
                   properties:
                     name:
+                      description: The name of the port in the rule's Service.
                       type: string
                     protocol:
                       description: TCP, UDP or SCTP.
                       type: string
                     port:
+                      description: The port that clients connect to.
                       type: integer
                     targetPort:
+                      description: The port of the backends.
                       type: integer
           status:
             type: object
@@ -2756,8 +2936,10 @@ spec:
                   - type
                   - status
               ports:
+                description: The balanced ports, such as 80/TCP,53/UDP.
                 type: string
               service:
+                description: The Service that the controller creates for the rule, as NAMESPACE/NAME.
                 type: string
 ---
 apiVersion: apiextensions.k8s.io/v1
@@ -2812,6 +2994,7 @@ spec:
                 description: The routed pool or external Subnet for egress and PublicAddresses. Without one, the networks have neither.
                 type: string
               namespaceSelector:
+                description: The Namespaces that may use the class; all if it is missing.
                 type: object
                 properties:
                   matchExpressions:
@@ -3035,10 +3218,13 @@ spec:
                 - rule: self == '' || self == 'switch_lb_vip' || self == 'kube_host_vm_vip'
                   messageExpression: '"''" + self + "'' is unknown; choose switch_lb_vip or kube_host_vm_vip, or leave it out"'
               v4ip:
+                description: Its IPv4 address; a free one when empty.
                 type: string
               v6ip:
+                description: Its IPv6 address; a free one when empty.
                 type: string
               macAddress:
+                description: Its MAC address; generated when empty.
                 type: string
               selector:
                 description: Labels of the pods that may share the address, as key:value.
@@ -3046,6 +3232,7 @@ spec:
                 items:
                   type: string
               attachSubnets:
+                description: 'For switch_lb_vip: more Subnets whose Pods can use the rules of its Vpc.'
                 type: array
                 items:
                   type: string
@@ -3059,14 +3246,19 @@ spec:
             type: object
             properties:
               v4ip:
+                description: Its IPv4 address.
                 type: string
               v6ip:
+                description: Its IPv6 address.
                 type: string
               mac:
+                description: Its MAC address; empty for switch_lb_vip.
                 type: string
               type:
+                description: The value of spec.type that is in effect.
                 type: string
               selector:
+                description: The value of spec.selector that is in effect.
                 type: array
                 items:
                   type: string
@@ -3148,10 +3340,12 @@ spec:
             type: object
             properties:
               subnets:
+                description: The Subnets on this Vlan.
                 type: array
                 items:
                   type: string
               conflict:
+                description: An older Vlan has the same ID in this network, and wins.
                 type: boolean
               conditions:
                 type: array
@@ -3405,6 +3599,7 @@ spec:
                   type: object
                   properties:
                     namespaceSelector:
+                      description: The Namespaces of the Pods; all when empty.
                       type: object
                       properties:
                         matchExpressions:
@@ -3429,6 +3624,7 @@ spec:
                             type: string
                       x-kubernetes-map-type: atomic
                     podSelector:
+                      description: The Pods in these Namespaces; all when empty.
                       type: object
                       properties:
                         matchExpressions:
@@ -3461,6 +3657,7 @@ spec:
                   messageExpression: '"''" + self + "'' is unknown; choose Cluster or Local"'
                 default: Cluster
               bfd:
+                description: Health checks of the replicas by BFD.
                 type: object
                 properties:
                   enabled:
@@ -3513,34 +3710,43 @@ spec:
                   type: object
                   properties:
                     matchLabels:
+                      description: Labels that the node must have.
                       type: object
                       additionalProperties:
                         type: string
                     matchExpressions:
+                      description: Requirements for the node's labels.
                       type: array
                       items:
                         type: object
                         properties:
                           key:
+                            description: The label or field.
                             type: string
                           operator:
+                            description: How it is compared with values.
                             type: string
                           values:
+                            description: The values to compare it with.
                             type: array
                             items:
                               type: string
                         required:
                         - key
                     matchFields:
+                      description: Requirements for the node's fields.
                       type: array
                       items:
                         type: object
                         properties:
                           key:
+                            description: The label or field.
                             type: string
                           operator:
+                            description: How it is compared with values.
                             type: string
                           values:
+                            description: The values to compare it with.
                             type: array
                             items:
                               type: string
@@ -3624,27 +3830,36 @@ spec:
                 type: boolean
                 default: false
               replicas:
+                description: The same as spec.replicas, for kubectl scale.
                 type: integer
               labelSelector:
+                description: Selects its Pods, for kubectl scale.
                 type: string
               internalIPs:
+                description: The addresses of the running replicas in the internal Subnet.
                 type: array
                 items:
                   type: string
               externalIPs:
+                description: The addresses of the running replicas in the external Subnet.
                 type: array
                 items:
                   type: string
               workload:
+                description: The Deployment of its Pods.
                 type: object
                 properties:
                   apiVersion:
+                    description: The API version of the workload.
                     type: string
                   kind:
+                    description: Deployment.
                     type: string
                   name:
+                    description: The name of the workload.
                     type: string
                   nodes:
+                    description: The nodes on which replicas run.
                     type: array
                     items:
                       type: string
@@ -3771,6 +3986,7 @@ spec:
                 items:
                   type: string
               tolerations:
+                description: Like a Pod's tolerations.
                 type: array
                 items:
                   type: object
@@ -3795,6 +4011,7 @@ spec:
                 additionalProperties:
                   type: string
               bfd:
+                description: What happens to traffic while no Pod serves it.
                 type: object
                 properties:
                   enabled:
@@ -3818,6 +4035,7 @@ spec:
                 type: object
                 properties:
                   enabled:
+                    description: Run a BGP speaker in its Pods.
                     type: boolean
                   asn:
                     description: The gateway's AS number.
@@ -3840,6 +4058,7 @@ spec:
                     description: For TCP MD5.
                     type: string
                   enableGracefulRestart:
+                    description: Ask the neighbors to keep its routes while the speaker restarts.
                     type: boolean
                   extraArgs:
                     description: More flags of the speaker, such as --ebgp-multihop=2.
@@ -3875,6 +4094,7 @@ spec:
                   - type
                   - status
               ready:
+                description: A Pod serves it as spec says.
                 type: boolean
               lanIp:
                 description: spec.lanIp, or the addresses of its Pods.
@@ -3883,27 +4103,33 @@ spec:
                 description: The Pod that has the EIPs.
                 type: string
               replicas:
+                description: The value of spec.replicas that is in effect.
                 type: integer
               qosPolicy:
                 description: The QoSPolicy that is in effect.
                 type: string
               externalSubnets:
+                description: The external Subnet that is in effect.
                 type: array
                 items:
                   type: string
               internalSubnets:
+                description: The value of spec.internalSubnets that is in effect.
                 type: array
                 items:
                   type: string
               internalCIDRs:
+                description: The value of spec.internalCIDRs that is in effect.
                 type: array
                 items:
                   type: string
               selector:
+                description: The value of spec.selector that is in effect.
                 type: array
                 items:
                   type: string
               tolerations:
+                description: The value of spec.tolerations that is in effect.
                 type: array
                 items:
                   type: object
@@ -3919,18 +4145,24 @@ spec:
                     tolerationSeconds:
                       type: integer
               affinity:
+                description: The value of spec.affinity that is in effect.
                 type: object
                 x-kubernetes-preserve-unknown-fields: true
               workload:
+                description: The StatefulSet or Deployment of its Pods.
                 type: object
                 properties:
                   apiVersion:
+                    description: The API version of the workload.
                     type: string
                   kind:
+                    description: StatefulSet or Deployment.
                     type: string
                   name:
+                    description: The name of the workload.
                     type: string
                   nodes:
+                    description: The nodes of its Pods.
                     type: array
                     items:
                       type: string
@@ -4008,12 +4240,15 @@ spec:
                 description: The Subnet of these namespaces' Pods.
                 type: string
               enableExternal:
+                description: Connect its router to the external Subnet.
                 type: boolean
               extraExternalSubnets:
+                description: More external Subnets. They need enableExternal.
                 type: array
                 items:
                   type: string
               staticRoutes:
+                description: Static routes of its router.
                 type: array
                 items:
                   type: object
@@ -4026,26 +4261,34 @@ spec:
                       - rule: self == '' || self == 'policyDst' || self == 'policySrc'
                         messageExpression: '"''" + self + "'' is unknown; choose policyDst or policySrc, or leave it out"'
                     cidr:
+                      description: The destination, or with policySrc the source.
                       type: string
                     nextHopIP:
+                      description: The address of the next router.
                       type: string
                     ecmpMode:
+                      description: normal, ecmp or ecmp_symmetric_reply. Routes with the same cidr share the traffic in each mode.
                       type: string
                     bfdId:
+                      description: 'Any text: skip the route while its next hop, in an external Subnet, does not answer BFD.'
                       type: string
                     routeTable:
+                      description: Only for Subnets with this routeTable.
                       type: string
               policyRoutes:
+                description: Routing policies of its router. They override the routes.
                 type: array
                 items:
                   type: object
                   properties:
                     priority:
+                      description: The highest one that matches wins.
                       type: integer
                       x-kubernetes-validations:
                       - rule: 0 <= self && self <= 32767
                         message: is out of range; choose 0 to 32767
                     match:
+                      description: An expression of OVN, such as ip4.src == 10.0.1.0/24.
                       type: string
                     action:
                       description: allow, drop or reroute
@@ -4055,27 +4298,36 @@ spec:
                       - rule: self == 'allow' || self == 'drop' || self == 'reroute'
                         messageExpression: '"''" + self + "'' is unknown; choose allow, drop or reroute"'
                     nextHopIP:
+                      description: 'For reroute: the next hops, separated by commas.'
                       type: string
               vpcPeerings:
+                description: Links to other Vpcs. Both sides must list each other.
                 type: array
                 items:
                   type: object
                   properties:
                     remoteVpc:
+                      description: The other Vpc.
                       type: string
                     localConnectIP:
+                      description: The address of this side of the link, such as 169.254.0.1/30; "v4,v6" for both families.
                       type: string
               enableBfd:
+                description: Monitor the next hops in external Subnets by BFD.
                 type: boolean
               bfdPort:
+                description: 'Ignored: it needs Kube-OVN''s patch to OVN.'
                 type: object
                 properties:
                   enabled:
+                    description: Ignored, with a warning.
                     type: boolean
                     default: false
                   ip:
+                    description: Ignored.
                     type: string
                   nodeSelector:
+                    description: Ignored.
                     type: object
                     properties:
                       matchExpressions:
@@ -4131,47 +4383,65 @@ spec:
                 description: 'Its router exists: Subnets may use it.'
                 type: boolean
               default:
+                description: It is the cluster's default Vpc.
                 type: boolean
               defaultLogicalSwitch:
+                description: Its default Subnet.
                 type: string
               router:
+                description: The name of its logical router in OVN.
                 type: string
               subnets:
+                description: Its Subnets.
                 type: array
                 items:
                   type: string
               vpcPeerings:
+                description: The Vpcs that it is linked to.
                 type: array
                 items:
                   type: string
               enableExternal:
+                description: Its router has a port in an external Subnet.
                 type: boolean
               extraExternalSubnets:
+                description: Those of spec.extraExternalSubnets in which it has a port.
                 type: array
                 items:
                   type: string
               enableBfd:
+                description: spec.enableBfd is set, and it has an external port.
                 type: boolean
               bfdPort:
+                description: Not used.
                 type: object
                 properties:
                   name:
+                    description: Not used.
                     type: string
                   ip:
+                    description: Not used.
                     type: string
                   nodes:
+                    description: Not used.
                     type: array
                     items:
                       type: string
               tcpLoadBalancer:
+                description: Not used.
                 type: string
               tcpSessionLoadBalancer:
+                description: Not used.
                 type: string
               udpLoadBalancer:
+                description: Not used.
                 type: string
               udpSessionLoadBalancer:
+                description: Not used.
                 type: string
               sctpLoadBalancer:
+                description: Not used.
                 type: string
               sctpSessionLoadBalancer:
+                description: Not used.
                 type: string
