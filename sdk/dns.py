@@ -6,7 +6,12 @@ import struct
 from collections.abc import Iterator
 from typing import NamedTuple
 
-__all__ = ["Answer", "domains_matching", "read_answer"]
+from ovnloom.core.desired.values import SetElement
+from ovnloom.core.ovn.keys import RowKey
+
+__all__ = ["RESOLVERS", "Answer", "domains_matching", "read_answer", "resolver"]
+
+RESOLVERS = "dns.resolvers"  # with ``_v4`` or ``_v6``, the address set of the cluster's resolvers
 
 _HEADER = struct.Struct("!2xHHH4x")  # flags, questions, answers
 _RESPONSE, _OPCODE_AND_RCODE = 0x8000, 0x780F
@@ -60,6 +65,12 @@ def domains_matching(name: str) -> Iterator[str]:
     while dot:
         yield f"*.{parent}"
         _, dot, parent = parent.partition(".")
+
+
+def resolver(address: str) -> SetElement:
+    """Returns the contribution that makes *address* one of the cluster's resolvers: rules by DNS name trust its responses."""
+    suffix = "_v6" if ":" in address else "_v4"
+    return SetElement(RowKey("Address_Set", RESOLVERS + suffix), "addresses", address)
 
 
 def _has_records(message: bytes) -> bool:

@@ -30,9 +30,11 @@ assert cluster_with(Inventory).run_command(Inventory, "list").split() == ["n1"]
 from ovnloom.core.kube.cache import Cache
 from ovnloom.core.kube.callers import Callers
 from ovnloom.core.kube.client import ApiError, Client
+from ovnloom.core.kube.events import Events
 from ovnloom.core.kube.kinds import IPS, NAMESPACES, NODES, SUBNETS, Ip, Node, Subnet
 from ovnloom.core.kube.reflector import Reflector
 from ovnloom.core.kube.resource import Fields, Key, Kind, Object, key_of
+from ovnloom.core.kube.writer import Writer
 from ovnloom.sdk.internal.caches import Caches, workload_of
 
 __all__ = [
@@ -53,6 +55,12 @@ __all__ = [
     "Object",
     "Reflector",
     "Subnet",
+    "event_recorder",
     "key_of",
     "workload_of",
 ]
+
+
+def event_recorder(client: Client, component: str) -> Events:
+    """Returns what writes Events from *component*: ``warn(kind, obj, reason, message)`` queues one, and ``run()`` sends them."""
+    return Events(Writer(client, {}, lambda: True), component)

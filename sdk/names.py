@@ -113,6 +113,7 @@ SUBMARINER_GATEWAY = "submariner.io/gateway"  # a label of Nodes
 ASSIGNED_IPS = "ovnloom.io/assigned-ips"
 COREFILE, COREFILE_DIGEST = "ovnloom.io/corefile", "ovnloom.io/corefile-digest"  # on the Pods of a DNS server that the controller runs
 FRR_CONFIG, VNI = "ovnloom.io/frr-config", "ovnloom.io/vni"  # on Pods that the controller runs and that speak BGP
+PORT_NETWORK = "ovnloom-network"  # in ``external_ids`` of a Pod's secondary interface in Open vSwitch: its provider
 # whom a pod sees that reached itself through a Service: balancers write it, and whoever shuts pods off lets it in
 HAIRPIN_IPS = {"ip4": "169.254.42.1", "ip6": "fdc7:6f76:6e6c::1"}
 # ``pkt.mark`` of a distributed router port's ARP and neighbour discovery on a VLAN, for ``agent/flows/neighbour_replies.py``
@@ -228,6 +229,7 @@ __all__ = [
     "POD_MTU",
     "POD_NIC_TYPE",
     "PORT_NAME",
+    "PORT_NETWORK",
     "PROVIDER",
     "PROVIDER_NETWORK",
     "REACHED_THROUGH_NODE",

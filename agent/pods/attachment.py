@@ -30,11 +30,11 @@ from ovnloom.core.kube.names import (
     port_of,
 )
 from ovnloom.core.plugin_host.plugins import about_attachment
-from ovnloom.sdk.names import DEFAULT_GATEWAY, DEFAULT_ROUTE, MACHINE_PODS
+from ovnloom.sdk.names import DEFAULT_GATEWAY, DEFAULT_ROUTE, MACHINE_PODS, PORT_NETWORK
 
 # In ``external_ids`` of the switch's interface, if the pod is attached to a secondary network by it. Older ones need no marks: each was its
 # pod's only one.
-NETWORK, CONTAINER, POD_INTERFACE = "ovnloom-network", "ovnloom-container", "ovnloom-interface"
+NETWORK, CONTAINER, POD_INTERFACE = PORT_NETWORK, "ovnloom-container", "ovnloom-interface"
 MADE_WITH = "ovnloom-made-with"  # also there, if the runtime knows nothing of the port: the one in whose ADD the agent made it
 MACVLANS = "ovnloom-macvlans"  # also there: the macvlans that the agent made in this port's ADD, with commas between
 ADDRESSES = "ip"  # also there: those that the controller had given the pod when it started, with commas between

@@ -40,13 +40,27 @@ def group_name(kind: type[AdminPolicy], name: str) -> str:
     return rows.digested(name if name[0].isalpha() else f"{kind.word}{name}", f"{kind.word}/{name}")
 
 
-def policy_rows(policy: AdminPolicy, view: View, join: str) -> Iterator[Contribution]:
-    """Yields the rows of a valid *policy*. *join* is the name of the nodes' Subnet."""
+def port_groups(policy: AdminPolicy, view: View) -> Mapping[str, str]:
+    """Returns the groups of the subject of *policy*, as ``view.port_group_by_vpc`` does."""
     selectors = policy.spec.subject.selectors
     if selectors is None:
-        return
-    groups = view.port_group_by_vpc(namespaces=selectors[0], pods=selectors[1], name=group_name(type(policy), policy.metadata.name))
-    for vpc, name in groups.items():
+        return {}
+    return view.port_group_by_vpc(namespaces=selectors[0], pods=selectors[1], name=group_name(type(policy), policy.metadata.name))
+
+
+def tier_of(policy: AdminPolicy) -> int:
+    return BASELINE_TIER if policy.baseline else ADMIN_TIER
+
+
+def priority_of(policy: AdminPolicy, index: int) -> int:
+    """Returns the priority of the ACLs of the rule *index*."""
+    first_of_all = FIRST_BASELINE_PRIORITY if isinstance(policy, BaselineAdminNetworkPolicy) else FIRST_ADMIN_PRIORITY
+    return first_of_all - policy.spec.priority * policy.step - min(index, policy.step - 1)
+
+
+def policy_rows(policy: AdminPolicy, view: View, join: str) -> Iterator[Contribution]:
+    """Yields the rows of a valid *policy*. *join* is the name of the nodes' Subnet."""
+    for vpc, name in port_groups(policy, view).items():
         yield MapEntries(RowKey("Port_Group", name), "external_ids", {policy.word: policy.metadata.name})
         yield from _acls(policy, name, vpc, view, join)
 
@@ -54,9 +68,7 @@ def policy_rows(policy: AdminPolicy, view: View, join: str) -> Iterator[Contribu
 def _acls(policy: AdminPolicy, name: str, vpc: str, view: View, join: str) -> Iterator[Contribution]:
     """The ACLs of the port group *name*, which has those of the policy's pods that are in *vpc*; see ``view.port_group_by_vpc``."""
     logged_actions = words(policy.metadata.annotations.get(LOG_ACTIONS, ""))
-    tier = BASELINE_TIER if policy.baseline else ADMIN_TIER
-    first_of_all = FIRST_BASELINE_PRIORITY if isinstance(policy, BaselineAdminNetworkPolicy) else FIRST_ADMIN_PRIORITY
-    first_priority = first_of_all - policy.spec.priority * policy.step
+    tier = tier_of(policy)
     stateful = False
     for which, rules in (("ingress", policy.spec.ingress), ("egress", policy.spec.egress)):
         direction = DIRECTIONS[which]
@@ -72,11 +84,10 @@ def _acls(policy: AdminPolicy, name: str, vpc: str, view: View, join: str) -> It
             for family, match in rule_matches:
                 label = f"{policy.word}/{policy.metadata.name}/{which}/{rows.in_log(family, index)}"
                 full = f"{direction.side} == @{name} && {match}"
-                priority = first_priority - min(index, policy.step - 1)
                 log = rows.logged(action) if action in logged_actions else None
-                yield rows.acl(name, direction, tier, priority, full, action, label, log)
+                yield rows.acl(name, direction, tier, priority_of(policy, index), full, action, label, log)
     if not stateful:
-        yield rows.track_connections(name, tier, first_priority)
+        yield rows.track_connections(name, tier, priority_of(policy, 0))
 
 
 def _rule(direction: Direction, rule: Rule, members: Iterable[Mapping[str, list[str]]], view: View, vpc: str) -> Iterator[tuple[str, str]]:
@@ -127,7 +138,7 @@ def unenforced_domains(policy: AdminPolicy, view: View) -> Iterator[str]:
             resolver = view.get(RESOLVERS, name)
             if resolver and (resolver.addresses(4) or resolver.addresses(6)):
                 continue
-            fix = "name its hosts, or let a plugin of CoreDNS resolve it" if domain.startswith("*.") else f"see DNSNameResolver {name}"
+            fix = "name its hosts, or set fqdn.enabled of the plugin acl" if domain.startswith("*.") else f"see DNSNameResolver {name}"
             yield f"spec.egress[{index}]: no address of {shown(domain)} is known, so the rule does not apply to it; {fix}"
 
 

@@ -83,7 +83,10 @@ class Domain:
         from dns.resolver import NXDOMAIN, NoResolverConfiguration
 
         if self._name.startswith("*."):
-            self._problem = ("Wildcard", "DNS has no answer to a wildcard; name the domains, or let a plugin of CoreDNS write this status")
+            self._problem = (
+                "Wildcard",
+                "DNS has no answer to a wildcard; it matches only with fqdn.enabled of the plugin acl, and has no status then",
+            )
             return LONGEST
         try:
             resolver = new_resolver()

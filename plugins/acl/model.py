@@ -163,7 +163,11 @@ NETWORK_POLICIES: Kind[NetworkPolicy] = Kind(
     "networkpolicies",
     "NetworkPolicy",
     NetworkPolicy,
-    indexes={"port group": lambda policy: [policy.usual_group], "namespace": lambda policy: [policy.metadata.namespace]},
+    indexes={
+        "port group": lambda policy: [policy.usual_group],
+        "namespace": lambda policy: [policy.metadata.namespace],
+        "domains": lambda policy: [policy.metadata.namespace] if EGRESS_DOMAINS in policy.metadata.annotations else [],
+    },
 )
 
 ENABLE_LOG = ANNOTATION + "enable_log"
@@ -171,6 +175,7 @@ LOG_ACTIONS = ANNOTATION + "log_acl_actions"
 LOG_RATE = ANNOTATION + "acl_log_meter_rate"
 ENFORCEMENT = ANNOTATION + "network_policy_enforcement"
 FOR = ANNOTATION + "network_policy_for"
+EGRESS_DOMAINS = "ovnloom.io/egress-domains"
 
 TYPES = ["Ingress", "Egress"]
 LAST_PORT = 65535

@@ -2,18 +2,21 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
 from functools import cache, partial
-from itertools import islice
-from typing import Any
+from itertools import chain, islice
+from typing import Annotated, Any
 
 from msgspec.structs import replace
+from typer import Option
 
 from ovnloom.plugins.acl import admin_rows, audit, gateways, node_services, own_node, rows, security_group, switch_rows
 from ovnloom.plugins.acl.admin import ANPS, BANPS, CNPS, KINDS, RESOLVERS, AdminPolicy, DNSNameResolver
 from ovnloom.plugins.acl.domains import DomainLookups
 from ovnloom.plugins.acl.explain import PolicySummary
 from ovnloom.plugins.acl.fields import FIELDS
+from ovnloom.plugins.acl.fqdn import rows as fqdn_rows
+from ovnloom.plugins.acl.fqdn.model import RULE_SETS
 from ovnloom.plugins.acl.model import FOR, NETWORK_POLICIES, NetworkPolicy, words
 from ovnloom.plugins.acl.safe_part import safe_part
 from ovnloom.plugins.acl.security_group import GROUPS_ANNOTATION, SECURITY_GROUPS, SecurityGroup
@@ -46,6 +49,7 @@ from ovnloom.sdk import (
     shown,
     tenants,
 )
+from ovnloom.sdk.commands import Kubeconfig, LogLevel, SecureServing, go_on_as
 from ovnloom.sdk.names import CONFIGURED_BY, DEFAULT_NETWORK, NETWORKS, PROVIDER, in_ovn
 
 # only pods with such an annotation can name SecurityGroups
@@ -82,6 +86,7 @@ class AclPlugin(Plugin):
             NETWORK_ATTACHMENT_DEFINITIONS,
             *audit.kinds(),
             RESOLVERS,
+            RULE_SETS,
             SECURITY_GROUPS,
         ]
 
@@ -137,8 +142,7 @@ class AclPlugin(Plugin):
                 errors = list(admin_problems(obj))
                 for message in errors:
                     view.warn(message, in_part=True)
-                contributions = admin_rows.policy_rows(safe_part(obj) if errors else obj, view, self.cluster.node_switch)
-                yield from audit.of_policy(obj, contributions, view)
+                yield from self._admin_rows(safe_part(obj) if errors else obj, view)
             case Node():
                 yield from audit.beside_policies(lambda kinds: own_node.node_rows(obj, view) if kinds else (), self._enforced_kinds, view)
             case Subnet():
@@ -157,6 +161,8 @@ class AclPlugin(Plugin):
             case Cluster():
                 yield from security_group.deny_all()
                 yield from rows.log_meter(self.config.log_rate)
+                if self.config.fqdn.enabled:
+                    yield from fqdn_rows.resolver_rows(self.config.fqdn, view)
                 yield from audit.beside_policies(lambda kinds: self._exemptions(view) if kinds else (), self._enforced_kinds, view)
 
     @hookimpl
@@ -170,7 +176,8 @@ class AclPlugin(Plugin):
                 if errors := [*view.errors_of(key)]:
                     reason = f"Validate{obj.kind}Failed"
                 else:
-                    errors = [*view.warnings_of(key), *islice(admin_rows.unenforced_domains(obj, view), MAX_DOMAINS_NAMED)]
+                    unenforced = () if self.config.fqdn.enabled else admin_rows.unenforced_domains(obj, view)
+                    errors = [*view.warnings_of(key), *islice(unenforced, MAX_DOMAINS_NAMED)]
                     reason = IN_PART if errors else "ReconcileSucceeded"
                     if not errors and (notes := audit.notes(obj, self.all_supported_fields)):
                         return {"conditions": [condition("Ready", True, "Audited", f"The policy {notes[0]}")]}
@@ -211,6 +218,23 @@ class AclPlugin(Plugin):
     @hookimpl
     def workers(self) -> Iterable[Worker]:
         return [DomainLookups([str(server) for server in self.config.dns_servers]).look_up] if self.config.dns else []
+
+    @hookimpl
+    def commands(self) -> Mapping[str, Callable[..., None]]:
+        return {"fqdn": self.enforce_fqdn}
+
+    def enforce_fqdn(
+        self,
+        node: Annotated[str, Option(envvar="NODE_NAME", help="The name of this node.")],
+        port: Annotated[int, Option(help="Port for /metrics, /healthz and /readyz. 0 turns it off.")] = 10678,
+        secure_serving: SecureServing = False,
+        kubeconfig: Kubeconfig = "",
+        log_level: LogLevel = "info",
+    ) -> None:
+        """kube-ovn-fqdn: allows the addresses in the DNS responses to this node's Pods, for rules by DNS name."""
+        limits = {"min_ttl": self.config.fqdn.min_ttl, "max_addresses": self.config.fqdn.max_addresses}
+        options = {"node": node, "port": port, "secure": secure_serving, "kubeconfig": kubeconfig, "log_level": log_level, "limits": limits}
+        go_on_as("ovnloom.plugins.acl.fqdn.commands", options)
 
     @property
     def _enforced_kinds(self) -> Sequence[Kind[Any]]:
@@ -273,7 +297,14 @@ class AclPlugin(Plugin):
     def _policy_rows(self, policy: NetworkPolicy, view: View) -> Iterable[Contribution]:
         lax = policy.lax(self.config.enforcement == "lax")
         rate = min(policy.log_rate, self.config.log_rate)
-        return audit.of_policy(policy, rows.policy_rows(policy, view, rate, self.cluster.node_switch, lax=lax), view)
+        by_address = rows.policy_rows(policy, view, rate, self.cluster.node_switch, lax=lax)
+        by_name = fqdn_rows.network_policy_rows(policy, view, self.config.fqdn)
+        return audit.of_policy(policy, chain(by_address, by_name), view)
+
+    def _admin_rows(self, policy: AdminPolicy, view: View) -> Iterable[Contribution]:
+        by_address = admin_rows.policy_rows(policy, view, self.cluster.node_switch)
+        by_name = fqdn_rows.admin_policy_rows(policy, view, self.config.fqdn)
+        return audit.of_policy(policy, chain(by_address, by_name), view)
 
     def _selecting(self, pod: Pod, view: View) -> Iterable[str]:
         for kind in self._enforced_kinds:

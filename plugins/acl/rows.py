@@ -5,6 +5,7 @@ from __future__ import annotations
 import re
 from collections.abc import Iterator, Mapping
 from hashlib import sha256
+from typing import Any
 
 from ovnloom.plugins.acl import matches, node_services
 from ovnloom.plugins.acl.matches import DIRECTIONS, Direction
@@ -51,15 +52,24 @@ def digested(name: str, whole: str) -> str:
     return f"{group(name)}.{sha256(whole.encode()).hexdigest()[:8]}"
 
 
+def pod_selector(policy: NetworkPolicy) -> dict[str, Any]:
+    """Returns the selector of *policy*. One that cannot be read selects all: better to isolate too many Pods than too few."""
+    return {} if unreadable(policy.spec.pod_selector) else policy.spec.pod_selector
+
+
+def port_groups(policy: NetworkPolicy, view: View) -> Mapping[str, str]:
+    """Returns the groups of the Pods that *policy* selects, as ``view.port_group_by_vpc`` does."""
+    name = group_name(policy, view)
+    return view.port_group_by_vpc(namespace=policy.metadata.namespace, pods=pod_selector(policy), name=name, networks=policy.networks)
+
+
 def policy_rows(policy: NetworkPolicy, view: View, log_rate: int, join: str, *, lax: bool) -> Iterator[Contribution]:
     """*lax*: only TCP, UDP and SCTP are isolated, and DHCP is not. *log_rate*: lines per second of a meter of its own; 0: it has none.
 
     *join* is the name of the nodes' Subnet.
     """
     meta = policy.metadata
-    selector = {} if unreadable(policy.spec.pod_selector) else policy.spec.pod_selector  # better to isolate too many pods than too few
-    groups = view.port_group_by_vpc(namespace=meta.namespace, pods=selector, name=group_name(policy, view), networks=policy.networks)
-    for vpc, name in groups.items():
+    for vpc, name in port_groups(policy, view).items():
         yield MapEntries(RowKey("Port_Group", name), "external_ids", {"np": f"{meta.namespace}/{meta.name}"})
         yield from _acls(policy, name, vpc, view, log_rate, join, lax=lax)
 

@@ -10,6 +10,15 @@
   - CREATE
   - UPDATE
 - apiGroups:
+  - ovnloom.io
+  apiVersions:
+  - v1
+  resources:
+  - fqdn-rule-sets
+  operations:
+  - CREATE
+  - UPDATE
+- apiGroups:
   - kubeovn.io
   apiVersions:
   - v1

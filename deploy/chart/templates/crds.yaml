@@ -318,6 +318,140 @@ spec:
 apiVersion: apiextensions.k8s.io/v1
 kind: CustomResourceDefinition
 metadata:
+  name: fqdn-rule-sets.ovnloom.io
+  annotations:
+    helm.sh/resource-policy: keep
+spec:
+  group: ovnloom.io
+  scope: Cluster
+  names:
+    kind: FqdnRuleSet
+    listKind: FqdnRuleSetList
+    plural: fqdn-rule-sets
+    singular: fqdn-rule-set
+  versions:
+  - name: v1
+    served: true
+    storage: true
+    additionalPrinterColumns:
+    - name: Policy
+      type: string
+      jsonPath: .spec.policy
+    - name: Audit
+      type: boolean
+      jsonPath: .spec.audit
+    schema:
+      openAPIV3Schema:
+        type: object
+        properties:
+          apiVersion:
+            type: string
+          kind:
+            type: string
+          metadata:
+            type: object
+          spec:
+            type: object
+            properties:
+              policy:
+                description: The kind and name of the policy that has these rules.
+                type: string
+              namespace:
+                description: The Namespace of the Pods; empty if namespaceSelector chooses them.
+                type: string
+              namespaceSelector:
+                type: object
+                properties:
+                  matchExpressions:
+                    type: array
+                    items:
+                      type: object
+                      properties:
+                        key:
+                          type: string
+                        operator:
+                          type: string
+                        values:
+                          type: array
+                          items:
+                            type: string
+                      required:
+                      - key
+                      - operator
+                  matchLabels:
+                    type: object
+                    additionalProperties:
+                      type: string
+                x-kubernetes-map-type: atomic
+              podSelector:
+                type: object
+                properties:
+                  matchExpressions:
+                    type: array
+                    items:
+                      type: object
+                      properties:
+                        key:
+                          type: string
+                        operator:
+                          type: string
+                        values:
+                          type: array
+                          items:
+                            type: string
+                      required:
+                      - key
+                      - operator
+                  matchLabels:
+                    type: object
+                    additionalProperties:
+                      type: string
+                x-kubernetes-map-type: atomic
+              networks:
+                description: The networks in which the rules apply; none for all.
+                type: array
+                items:
+                  type: string
+              audit:
+                description: Whether the policy is in audit mode.
+                type: boolean
+              rules:
+                description: One for each domain of each egress rule.
+                type: array
+                items:
+                  type: object
+                  properties:
+                    domain:
+                      description: A DNS name in lower case without the final dot, or a wildcard.
+                      type: string
+                    id:
+                      description: The number by which the rule's ACL recognizes its packets.
+                      type: integer
+                    tier:
+                      description: The tier of that ACL.
+                      type: integer
+                    priority:
+                      description: The priority of that ACL.
+                      type: integer
+                    ports:
+                      description: The rule's ports; none for all traffic.
+                      type: array
+                      items:
+                        type: object
+                        properties:
+                          protocol:
+                            description: TCP, UDP or SCTP.
+                            type: string
+                          first:
+                            description: The first destination port; 0 for all.
+                            type: integer
+                          last:
+                            description: The last destination port; 0 for all.
+                            type: integer
+---
+apiVersion: apiextensions.k8s.io/v1
+kind: CustomResourceDefinition
+metadata:
   name: ippools.kubeovn.io
   annotations:
     helm.sh/resource-policy: keep

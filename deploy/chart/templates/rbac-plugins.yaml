@@ -67,6 +67,17 @@ rules:
   verbs:
   - patch
 - apiGroups:
+  - ovnloom.io
+  resources:
+  - fqdn-rule-sets
+  verbs:
+  - get
+  - list
+  - watch
+  - create
+  - patch
+  - delete
+- apiGroups:
   - kubeovn.io
   resources:
   - security-groups
