@@ -33,6 +33,7 @@ MORE_TESTS = (
     "tests/functional/nat/test_first_packets.py",
     "tests/functional/nat/test_echo_identifiers.py",
     "tests/functional/gateway/test_routed_in.py",
+    "tests/functional/flows/test_audit.py",
     "tests/functional/flows/test_sampling.py",
     "tests/functional/underlay/test_client_address.py",
     "tests/functional/service/test_remembered.py",

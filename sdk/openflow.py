@@ -268,6 +268,11 @@ def controller(controller_id: int, meter: int, length: int) -> bytes:
     )
 
 
+def clone(actions: bytes) -> bytes:
+    """Applies *actions* to a copy of the packet, with its own registers and stack."""
+    return _extension(42, bytes(6) + actions)
+
+
 def note(text: bytes) -> bytes:
     """An action that does nothing."""
     return _extension(8, text + bytes(-(10 + len(text)) % 8))

@@ -9,9 +9,11 @@ from collections.abc import Iterable, Mapping
 from dataclasses import replace
 from functools import lru_cache
 
+from msgspec import structs
+
 from ovnloom.plugins.flows.model import Endpoint, Flow, Rule, Verdict
 from ovnloom.plugins.flows.rules import Rules
-from ovnloom.plugins.flows.samples import ARP, PROTOCOLS, Point, Sample
+from ovnloom.plugins.flows.samples import ARP, PROTOCOLS, Point, Sample, is_domain
 from ovnloom.sdk import kubernetes, net, services
 from ovnloom.sdk.aggregation import Rights
 from ovnloom.sdk.kubernetes import NAMESPACES, SUBNETS, Caches, Fields, Ip, Kind, Object, workload_of
@@ -92,6 +94,8 @@ class Naming:
             return None
         if sample.point is Point.SENDER_SECURITY:
             source = self._sender(sample)
+        if destination.kind == "Address" and self._has_looked_up(source, sample, vpc):
+            destination = Endpoint("Address", sample.destination, domain=sample.domain)
         is_probe = source.kind == "Node" and source_node == node and destination.kind == "Pod"
         is_late_reply = sample.point is Point.INVALID and destination.kind == "Node" and destination_node == source_node == node
         return Flow(
@@ -104,7 +108,7 @@ class Naming:
             port=sample.port,
             verdict=_verdict(sample.point),
             reason=REASONS.get(sample.point, ""),
-            rules=self._deciding_rules(sample),
+            rules=self._deciding_rules(sample) + self._audited_rules(sample),
             service=self._service(sample, vpc),
             service_port=sample.vip_port,
             local=is_probe or is_late_reply,
@@ -133,6 +137,20 @@ class Naming:
             return ()
         rule = self._rules.find(sample.cookie, sample.datapath)
         return (rule,) if rule else ()
+
+    def _audited_rules(self, sample: Sample) -> tuple[Rule, ...]:
+        """A rule that is only moments old may not be known yet."""
+        if not sample.audited:
+            return ()
+        unknown = Rule("ACL", "egress" if sample.point is Point.DEPARTURE else "ingress", "drop")
+        return (structs.replace(self._rules.find(sample.audit_cookie, sample.datapath) or unknown, audited=True),)
+
+    def _has_looked_up(self, source: Endpoint, sample: Sample, vpc: str) -> bool:
+        """Says whether the DNS answer behind the sample's domain went to the Namespace of *source*."""
+        if source.kind != "Pod" or not is_domain(sample.domain):
+            return False
+        asker, _, _ = self._endpoint(sample.asker, vpc)
+        return (asker.kind, asker.namespace) == ("Pod", source.namespace)
 
     def _service(self, sample: Sample, vpc: str) -> Endpoint | None:
         if not sample.vip:

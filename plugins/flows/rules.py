@@ -25,6 +25,7 @@ _KINDS = {  # by the key in external_ids of a port group that names its object
     "sg": "SecurityGroup",
 }
 _RULE = re.compile(r"\w+/[^/]+/(\w+)/(?:IPv\d/)?(\d+)")  # the name of an ACL: np/web.shop/ingress/IPv4/0
+_DOMAIN = re.compile(r"np/[^/]+/egress/dns/(.+)")
 _EXEMPTION = re.compile(r"\^internal_ips|flags\.loopback")  # ACLs of Subnets that nobody wrote
 
 
@@ -37,7 +38,7 @@ class Rules:
         self._hints: dict[int, str] = {}  # by cookie, how the UUID of the northbound row begins
         self._rows: dict[str, Mapping[str, Any]] = {}  # by hint
         self._groups: dict[str, Mapping[str, str]] = {}
-        self._known: dict[tuple[int, int], Rule] = {}
+        self._known: dict[tuple[int, int], Rule | None] = {}
         self.problems = {database: f"{database} is not read yet" for database in ("OVN_Northbound", "OVN_Southbound")}
 
     async def run(self) -> None:
@@ -78,19 +79,27 @@ class Rules:
             self._hints = {int(uuid[:8], 16): row["external_ids"].get("stage-hint", "") for uuid, row in tables["Logical_Flow"].items()}
             self.datapaths = {row["tunnel_key"]: row["external_ids"].get("name", "") for row in tables["Datapath_Binding"].values()}
 
-    def _rule(self, row: Mapping[str, Any], datapath: str) -> Rule:
-        """Equal rows of several switches or routers share a logical flow, so these are named by the *datapath* of the sample."""
+    def _rule(self, row: Mapping[str, Any], datapath: str) -> Rule | None:
+        """Returns ``None`` for what no policy may forbid: a Pod's connections to itself, and those of its node.
+
+        Equal rows of several switches or routers share a logical flow, so these are named by the *datapath* of the sample.
+        """
         ids, action, match = row["external_ids"], row["action"].partition("-")[0], row["match"][:1000]
         direction = {"to-lport": "ingress", "from-lport": "egress"}.get(row.get("direction", ""), "routing")
         plugin = ids.get("ovnloom", "").partition("/")[0]
         if plugin == "vpc" and direction == "routing":
             return Rule("Vpc", direction, action, name=datapath, field="spec.policyRoutes", match=match)
-        if plugin == "acl" and "subnet" in ids and not _EXEMPTION.search(match):
+        if plugin == "acl" and "subnet" in ids:
+            if action == "allow" and _EXEMPTION.search(match):
+                return None
             return Rule("Subnet", direction, action, name=datapath, field="spec.private" if row["name"] else "", match=match)
         group = {} if "subnet" in ids else self._groups.get(ids.get("parent", ""), {})
         for key in group.keys() & _KINDS:
             namespace, _, name = group[key].rpartition("/")
-            place = _RULE.fullmatch(ids.get("rule") or row["name"] or "")
+            label = ids.get("rule") or row["name"] or ""
+            if domain := _DOMAIN.fullmatch(label):
+                return Rule(_KINDS[key], direction, action, namespace, name, match=match, domain=domain[1])
+            place = _RULE.fullmatch(label)
             isolation = action == "drop" and not place
             field = f"spec.{place[1]}[{place[2]}]" if place else ""
             return Rule(_KINDS[key], direction, action, namespace, "" if isolation and key == "sg" else name, field, isolation, match)

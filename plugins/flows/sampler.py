@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 import time
 from collections import Counter
+from collections.abc import Iterable, Mapping
 from contextlib import suppress
 from functools import partial
 from pathlib import Path
@@ -13,10 +14,13 @@ import structlog
 from msgspec.structs import replace
 
 from ovnloom.plugins.flows import samples, taps
-from ovnloom.plugins.flows.samples import MAX_SAMPLES, Report, Sample
+from ovnloom.plugins.flows.audits import AuditedPorts
+from ovnloom.plugins.flows.domains import Domains
+from ovnloom.plugins.flows.samples import MAX_SAMPLES, PodPort, Point, Report, Sample
 from ovnloom.sdk import flow_monitor, openflow, ovn
 from ovnloom.sdk.flow_monitor import Send, Update
 from ovnloom.sdk.pipeline import Pipeline, PipelineWatch, Signature, Unsupported
+from ovnloom.sdk.pipeline.releases import PORT_ZONE
 
 log = structlog.get_logger()
 
@@ -31,20 +35,28 @@ class _Tapper:
     def __init__(self, pipeline: Pipeline, wanted: taps.Taps, send: Send) -> None:
         self._pipeline, self._taps, self._send = pipeline, wanted, send
         self._signature = Signature()
+        self._audited = AuditedPorts(pipeline)
         self._modifications: dict[bytes, bytes] = {}  # by flow
 
     def update(self, update: Update) -> None:
         self._signature.update(update)
+        self._audited.update(update)
         self._modifications.pop(update.flow, None)
         if update.event != flow_monitor.REMOVED and (actions := self._taps.tapped(update)) is not None:
             self._modifications[update.flow] = update.with_actions(actions)
 
     def settled(self) -> None:
         if not self._signature.fits(self._pipeline):
+            self._change_flows(self._audited.suspension())
             return
         for modification in self._modifications.values():
             self._send(openflow.FLOW_MOD, modification)
         self._modifications.clear()
+        self._change_flows(self._audited.changes())
+
+    def _change_flows(self, messages: Iterable[bytes]) -> None:
+        for message in messages:
+            self._send(openflow.FLOW_MOD, message[openflow.HEADER.size :])
 
 
 class _Losses:
@@ -75,6 +87,8 @@ class Sampler:
         self._watch = PipelineWatch(folder, ovn_folder)
         self._former: Pipeline | None = None
         self._samples, self._lost, self._news = Counter[Sample](), 0, asyncio.Event()
+        self._domains = Domains()
+        self._unnamed: dict[Sample, PodPort] = {}  # whose DNS reply may still come: the switch's threads keep no order
         self._since = 0.0  # the time of the oldest sample
 
     async def run(self) -> None:
@@ -99,10 +113,19 @@ class Sampler:
         if time.monotonic() - self._since > MAX_AGE:
             self._lose(self._samples.total())
             self._samples.clear()
+            self._unnamed.clear()
         await asyncio.sleep(BATCH)
         senders = await self._senders({sample.ofport for sample in self._samples} - {0})
-        named = [(replace(one, sender=senders[one.ofport]) if one.ofport in senders else one, n) for one, n in self._samples.items()]
+        named = []
+        for sample, count in self._samples.items():
+            if sample.ofport in senders:
+                named.append((replace(sample, sender=senders[sample.ofport]), count))
+            elif port := self._unnamed.get(sample):
+                named.append((self._with_domain(sample, port), count))
+            else:
+                named.append((sample, count))
         report, self._samples, self._lost = Report(named, self._lost), Counter(), 0
+        self._unnamed.clear()
         self._news.clear()
         return report
 
@@ -123,8 +146,12 @@ class Sampler:
             while True:
                 kind, body = await openflow.receive(reader, writer)
                 if kind == openflow.PACKET_IN:
+                    metadata, frame = openflow.packet_in(body)
+                    if samples.is_dns_reply(metadata):
+                        self._learn(metadata, frame)
+                        continue
                     losses.awaited -= 1
-                    self._count(samples.read(*openflow.packet_in(body)))
+                    self._take(metadata, frame)
                     if asks_at < loop.time() + 1:
                         loop.call_at(asks_at := loop.time() + 2, writer.write, openflow.ask_meters())
                 elif kind == openflow.MULTIPART_REPLY:
@@ -137,9 +164,26 @@ class Sampler:
             await _remove(reader, writer)
             raise
 
-    def _count(self, sample: Sample | None) -> None:
+    def _learn(self, metadata: Mapping[str, int], frame: bytes) -> None:
+        if reply := samples.read_dns_reply(metadata, frame):
+            self._domains.learn(reply, metadata.get(PORT_ZONE, 0) % taps.GROUPS, time.monotonic())
+
+    def _take(self, metadata: Mapping[str, int], frame: bytes) -> None:
+        sample = samples.read(metadata, frame)
         if sample is None:
             return
+        if sample.point in (Point.DEPARTURE, Point.EGRESS_ACL):
+            port = samples.sending_port(metadata, frame)
+            sample = self._with_domain(sample, port)
+            if not sample.domain and len(self._unnamed) < MAX_SAMPLES:
+                self._unnamed[sample] = port
+        self._count(sample)
+
+    def _with_domain(self, sample: Sample, port: PodPort) -> Sample:
+        lookup = self._domains.find(port, sample.destination, time.monotonic())
+        return replace(sample, domain=lookup.domain, asker=lookup.asker) if lookup else sample
+
+    def _count(self, sample: Sample) -> None:
         if not self._samples:
             self._since = time.monotonic()
         if sample in self._samples or len(self._samples) < MAX_SAMPLES:

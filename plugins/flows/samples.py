@@ -2,11 +2,12 @@
 
 from __future__ import annotations
 
+import re
 import socket
 import struct
 from collections.abc import Mapping
 from enum import IntEnum
-from typing import Annotated
+from typing import Annotated, NamedTuple
 
 import msgspec
 
@@ -21,6 +22,9 @@ _DHCP_CLIENTS = ((17, 68), (17, 546))  # protocol and port
 _FIN_OR_RST = 0b101
 _ICMPV6, _DISCOVERY = 58, range(133, 138)
 _REPLY, _INVALID, _DNAT = 1 << 3, 1 << 4, 1 << 7  # of ct_state
+_UDP_HEADER = 8  # bytes
+_LABEL = r"[a-z0-9_]([-a-z0-9_]{0,61}[a-z0-9])?"
+_DOMAIN = re.compile(rf"({_LABEL}\.)+(?![0-9]+$){_LABEL}")  # no wildcard, and no address
 
 Port = Annotated[int, msgspec.Meta(ge=0, le=65535)]
 Text = Annotated[str, msgspec.Meta(max_length=320)]
@@ -47,6 +51,10 @@ class Sample(msgspec.Struct, frozen=True, array_like=True):
     """*cookie* begins the UUID of the logical flow that decided. *vip* is what the sender asked for, if a load balancer has replaced it.
 
     *ofport* and *sender* (``NAMESPACE/POD``) are set where port security has found that the source address cannot be trusted.
+    *audited*: the packet passed, but audited policies would drop it, by the logical flow *audit_cookie*.
+    *domain* is the name of the destination in a DNS answer that the sender's port received for the address *asker*.
+
+    New fields go last: a collector of an earlier release skips them.
     """
 
     point: Point
@@ -61,6 +69,24 @@ class Sample(msgspec.Struct, frozen=True, array_like=True):
     mac: Text = ""  # to which an arriving frame is sent
     ofport: int = 0
     sender: Text = ""
+    audited: bool = False
+    audit_cookie: int = 0
+    domain: Text = ""
+    asker: Text = ""
+
+
+class PodPort(NamedTuple):
+    """A logical port. OVN may give its number to a later Pod, which then has another *mac*."""
+
+    datapath: int
+    number: int
+    mac: bytes
+
+
+class DnsReply(NamedTuple):
+    port: PodPort
+    asker: str
+    message: bytes
 
 
 class Report(msgspec.Struct, array_like=True):
@@ -92,6 +118,7 @@ def read(metadata: Mapping[str, int], frame: bytes) -> Sample | None:
     vip, vip_port = "", 0
     if state & _DNAT and point in (Point.DEPARTURE, Point.EGRESS_ACL):
         vip, vip_port = _original_destination(metadata, version)
+    audited = point in (Point.DEPARTURE, Point.ARRIVAL) and bool(metadata.get(ovn.STAGE_BITS, 0) & ovn.AUDIT_PASS)
     return Sample(
         point=point,
         datapath=metadata.get(ovn.DATAPATH, 0),
@@ -104,7 +131,33 @@ def read(metadata: Mapping[str, int], frame: bytes) -> Sample | None:
         vip_port=vip_port,
         mac=frame[:6].hex(":") if point in (Point.ARRIVAL, Point.INGRESS_ACL) else "",
         ofport=metadata.get("in_port", 0) if point is Point.SENDER_SECURITY else 0,
+        audited=audited,
+        audit_cookie=metadata.get(ovn.AUDIT_RULE, 0) if audited else 0,
     )
+
+
+def sending_port(metadata: Mapping[str, int], frame: bytes) -> PodPort:
+    return PodPort(metadata.get(ovn.DATAPATH, 0), metadata.get(ovn.INPORT, 0), frame[6:12])
+
+
+def is_dns_reply(metadata: Mapping[str, int]) -> bool:
+    """Says whether a copy is that of a DNS reply. No other reply that passes is copied."""
+    return metadata.get(ovn.SCRATCH) == Point.ARRIVAL and bool(metadata.get("ct_state", 0) & _REPLY)
+
+
+def read_dns_reply(metadata: Mapping[str, int], frame: bytes) -> DnsReply | None:
+    """Returns ``None`` if the headers are cut off."""
+    try:
+        _, destination, _, datagram = _headers(frame)
+    except (struct.error, IndexError):
+        return None
+    port = PodPort(metadata.get(ovn.DATAPATH, 0), metadata.get(ovn.OUTPORT, 0), frame[:6])
+    return DnsReply(port, _text(destination), datagram[_UDP_HEADER:])
+
+
+def is_domain(name: str) -> bool:
+    """Says whether *name* is safe to print, and means only itself in a policy."""
+    return len(name) <= 253 and bool(_DOMAIN.fullmatch(name))
 
 
 def _is_ignored(point: Point, state: int, protocol: int, payload: bytes) -> bool:

@@ -8,6 +8,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import NamedTuple
 
+from ovnloom.plugins.flows import audits
 from ovnloom.plugins.flows.samples import Point
 from ovnloom.sdk import openflow
 from ovnloom.sdk.flow_monitor import Pattern, Update
@@ -31,6 +32,7 @@ _DROPS = {
 _PASSES = {"ls_in_acl_after_lb_action": Point.DEPARTURE, "ls_out_acl_action": Point.ARRIVAL}
 _ACL_EVALUATIONS = ("ls_in_acl_eval", "ls_in_acl_after_lb_eval", "ls_out_acl_eval")
 _ACL_ACTIONS = ("ls_in_acl_action", "ls_in_acl_after_lb_action", "ls_out_acl_action")
+_HAIRPIN = "ls_in_nat_hairpin"
 _NEXT_HOP = "lr_in_arp_request"
 _TO_CONTROLLER = ("ls_in_lb", "lr_in_dnat", _NEXT_HOP)  # here only flows count that ask ovn-controller
 
@@ -38,10 +40,14 @@ CONTROLLER_ID = 0x6F6C
 GROUPS = 16  # of ports. Each has its own meters, so that a busy Pod hides the flows of few others
 BURST = 250  # packets. The switch queues 1,024 for all controllers, so a Pod's burst must leave room for ovn-controller's
 METERS = range(0x6F6C0000, 0x6F6C0000 + 2 * GROUPS)
+DNS_METERS = range(METERS.stop, METERS.stop + GROUPS)
+DNS_BURST = 100
+_DNS_SHARE = 5  # times the rate of samples: a search list causes several replies for each connection
+_DNS_BYTES = 1500
 _PASSED, _DROPPED, _COPY_PASSED, _COPY_DROPPED = _OWN_TABLES = ovn.SAMPLING_TABLES
 _COOKIE, _MARK = 0x6F766E6C6F6F6D06, openflow.note(b"flows1")
 _HEADERS = 160  # bytes of a frame
-_NEW, _RELATED, _TRACKED = 1 << 0, 1 << 2, 1 << 5  # of ct_state
+_NEW, _RELATED, _REPLY, _TRACKED = 1 << 0, 1 << 2, 1 << 3, 1 << 5  # of ct_state
 _SYN, _ACK = 0x02, 0x10
 _IPV4, _IPV6 = _FAMILIES = {"eth_type": 0x0800}, {"eth_type": 0x86DD}
 
@@ -70,6 +76,9 @@ class Taps:
         self.patterns = [_pattern(table, stage) for table, stage in self._stages.items()]
         if former:
             self.patterns += [_pattern(table, stage) for table, stage in _stages(former).items()]
+        self.patterns += [_pattern(layout.table(_HAIRPIN), _HAIRPIN) for layout in (pipeline, former) if layout]
+        self._hairpin_table = pipeline.table(_HAIRPIN)
+        self._hairpin_nat = openflow.resubmit(pipeline.tables.snat_hairpin)
 
     def tapped(self, flow: Update) -> bytes | None:
         """Returns the actions that *flow* should have; ``None`` if it has them."""
@@ -82,6 +91,8 @@ class Taps:
         own = b"".join(action for _, action in actions)
         stage = self._stages.get(flow.table)
         wanted = _tap(stage, flow, names, goes_on=own.endswith(openflow.resubmit(flow.table + 1))) if stage else None
+        if flow.table == self._hairpin_table and own.startswith(self._hairpin_nat):
+            wanted = _Tap(point=Point.DEPARTURE)  # a Pod asks itself through a Service, and skips the later stages
         if wanted == present:
             return None
         return wanted.encoded(flow.cookie) + own if wanted else own
@@ -92,6 +103,8 @@ def _stages(pipeline: Pipeline) -> dict[int, str]:
 
 
 def _pattern(table: int, stage: str) -> Pattern:
+    if stage == _HAIRPIN:
+        return Pattern({ovn.STAGE_BITS: Bits(ovn.HAIRPIN, ovn.HAIRPIN)}, table=table)
     return Pattern({}, table=table, out_port=openflow.CONTROLLER) if stage in _TO_CONTROLLER else Pattern({}, table=table)
 
 
@@ -138,13 +151,16 @@ def _acts_on_verdict(flow: Update, *, goes_on: bool) -> bool:
 
 def installation(rate: int) -> bytes:
     """The messages that set up our meters and tables. The switch tells when somebody deletes the flows."""
-    first, *others = *_copies(), *_filters()
+    audit = audits.fixed_flows(_COOKIE, copy_passed=_COPY_PASSED, copy_dropped=_COPY_DROPPED)
+    first, *others = *_copies(), *audit, *_filters(), *_dns_copies()
     meters = [openflow.set_meter(meter, rate, BURST) for meter in METERS]
+    meters += [openflow.set_meter(meter, _DNS_SHARE * rate, DNS_BURST) for meter in DNS_METERS]
     return b"".join([*meters, *map(openflow.add, [first._replace(watched=True), *others])])
 
 
 def removal() -> bytes:
-    return b"".join([*(openflow.delete(_COOKIE, table) for table in _OWN_TABLES), *map(openflow.delete_meter, METERS)])
+    flows = [openflow.delete(_COOKIE, table) for table in (*_OWN_TABLES, *ovn.AUDIT_TABLES)]
+    return b"".join([*flows, audits.removal(), *map(openflow.delete_meter, (*METERS, *DNS_METERS))])
 
 
 def _call(table: int, point: Point) -> bytes:
@@ -158,7 +174,7 @@ def _filters() -> Iterator[Flow]:
     yield from (Flow(_COOKIE, 2, match, table=table) for table in (_PASSED, _DROPPED) for match in ignored)
     yield Flow(_COOKIE, 3, {ovn.PORT_ZONE: ovn.NO_PORT_ZONE}, table=_PASSED)  # ports of and to routers have no conntrack zone
 
-    passed, dropped = openflow.resubmit(_COPY_PASSED), openflow.resubmit(_COPY_DROPPED)
+    passed, dropped = openflow.resubmit(audits.START), openflow.resubmit(_COPY_DROPPED)
     yield Flow(_COOKIE, 1, {"ct_state": Bits(_TRACKED | _NEW, _TRACKED | _NEW | _RELATED)}, passed, _PASSED)
     openings: list[Match] = [{**family, "ip_proto": 6, "tcp_flags": Bits(_SYN, _SYN | _ACK)} for family in _FAMILIES]
     openings += [{**_IPV4, "ip_proto": 1, "icmpv4_type": 8}, {**_IPV6, "ip_proto": 58, "icmpv6_type": 128}]
@@ -166,6 +182,20 @@ def _filters() -> Iterator[Flow]:
 
     yield from (Flow(_COOKIE, 1, family, dropped, _DROPPED) for family in _FAMILIES)
     yield Flow(_COOKIE, 3, {"eth_type": 0x0806, ovn.SCRATCH: Point.SENDER_SECURITY}, dropped, _DROPPED)  # a false address stops here
+
+
+def _dns_copies() -> Iterator[Flow]:
+    """Connection tracking of the Pod's port shows that the Pod has asked this server, so nobody else can plant a name."""
+    reply: Match = {
+        ovn.SCRATCH: Point.ARRIVAL,
+        "ip_proto": 17,
+        "udp_src": 53,
+        "ct_state": Bits(_TRACKED | _REPLY, _TRACKED | _REPLY | _NEW),
+    }
+    for group, meter in enumerate(DNS_METERS):
+        copy = openflow.controller(CONTROLLER_ID, meter, _DNS_BYTES)
+        for family in _FAMILIES:
+            yield Flow(_COOKIE, 1, {**family, **reply, ovn.PORT_ZONE: Bits(group, GROUPS - 1)}, copy, _PASSED)
 
 
 def _copies() -> Iterator[Flow]:

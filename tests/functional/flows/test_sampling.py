@@ -108,7 +108,7 @@ async def test_each_verdict_names_its_cause(bed: Bed) -> None:
         db, db6 = seen.live.address("db"), seen.live.address("db", 6)
         await seen.expect("web", db6, 81, "allowed d/web -> d/db 81/tcp6", socket.SOCK_STREAM)
         await seen.expect("web", OUTSIDE[0], 82, "allowed d/web -> 192.0.2.9 82/udp")
-        await seen.expect("db", "10.96.0.10", 53, "allowed d/db -> d/db 4000/udp")
+        await seen.expect("db", "10.96.0.10", 53, "allowed d/db -> d/db 4000/udp via svc/d/db:53")
 
         name = "only-the-front-end-may-talk-to-the-database-of-the-shop"  # too long for the name of an ACL
         await seen.apply(
