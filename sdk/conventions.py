@@ -34,6 +34,7 @@ from ovnloom.core.ovn.keys import RowKey
 from ovnloom.core.ovn.ops import Op
 from ovnloom.core.plugin_host import loading, plugins
 from ovnloom.sdk import laws, readme
+from ovnloom.sdk.laws.manifests import identity
 from ovnloom.sdk.replies import FIRST_EGRESS_PATH
 from ovnloom.sdk.testing import FakeCluster, node, pod
 
@@ -87,7 +88,18 @@ class Installed:
 
     @cached_property
     def example(self) -> list[dict[str, Any]]:
+        """Returns the objects of the section Example, and those of the section Test objects in ``INTERNALS.md``.
+
+        The latter are what a cluster would add, such as a Node, and further cases. One of the same name is merged into the example's.
+        """
         found = readme.documents(self.part("Example"))
+        places = {identity(one): index for index, one in enumerate(found) if "name" in one.get("metadata", {})}
+        for one in readme.documents(readme.sections(self._page("INTERNALS.md")).get("Test objects", "")):
+            index = places.get(identity(one))
+            if index is None:
+                found.append(one)
+            else:
+                found[index] = merged(found[index], one)
         for one in found:
             if one["kind"] == "Pod":  # nobody here would schedule it
                 one["spec"] = {"nodeName": "n1", **one.get("spec", {})}

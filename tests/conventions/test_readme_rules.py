@@ -31,14 +31,28 @@ class Described(conventions.Installed):
         return self.pages[name]
 
 
+def described(text: str, internals: str, name: str = "qos") -> Described:
+    return Described(name, conventions.installed(name).entries, {"README.md": text, "INTERNALS.md": internals})
+
+
 def faults(text: str, internals: str = INTERNALS, name: str = "qos") -> str:
-    plugin = Described(name, conventions.installed(name).entries, {"README.md": text, "INTERNALS.md": internals})
+    plugin = described(text, internals, name)
     return "\n".join(fault for rule in RULES for fault in conventions.faults(rule, plugin))
 
 
 def test_rows_may_be_in_either_page() -> None:
     assert not faults(README)
     assert not faults(f"{README}\n## Rows\n{PARTS['Rows']}", internals="")
+
+
+def test_test_objects_complete_the_example() -> None:
+    more = (
+        "## Test objects\n```yaml\n{apiVersion: v1, kind: Node, metadata: {name: n2}}\n---\n"
+        "{apiVersion: v1, kind: Pod, metadata: {name: download, namespace: default}, spec: {nodeName: n2}}\n```\n"
+    )
+    pod, node = described(README, more).example
+    assert pod["spec"].keys() == {"nodeName", "containers"} and pod["spec"]["nodeName"] == "n2"
+    assert node["kind"] == "Node"
 
 
 def test_the_former_form_passes() -> None:
