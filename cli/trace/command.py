@@ -6,22 +6,32 @@ from collections.abc import Callable, Mapping
 from functools import partial
 from typing import TYPE_CHECKING, cast
 
+import structlog
+
 from ovnloom.cli.live import Live, certificates, remote
 from ovnloom.cli.trace.comparison import TraceComparison, Tracer
-from ovnloom.cli.trace.ends import TraceRequest
+from ovnloom.cli.trace.ends import AddressEnd, TraceRequest
+from ovnloom.cli.trace.excerpt import UNREADABLE, Excerpt, NeedsWholeCluster
 from ovnloom.cli.trace.live import HINT, Database, TraceFailed
 from ovnloom.cli.trace.network import Cause, LogicalNetwork
+from ovnloom.cli.trace.northbound import Northbound
 from ovnloom.cli.trace.question import Resolver
 from ovnloom.core.base.errors import Invalid
 from ovnloom.core.desired.hop import Arrival, Hop
+from ovnloom.core.kube.client import Client
+from ovnloom.core.plugin_host import loading, plugins
 
 if TYPE_CHECKING:
+    from ovnloom.core.config import Config
     from ovnloom.core.ovn.keys import RowKey
     from ovnloom.core.ovn.replica import Replica
     from ovnloom.sdk.simulation.dry_run import DryRun
 
 __all__ = ["TraceRequest"]
 
+log = structlog.get_logger()
+
+MAX_ROUNDS = 4  # in which an excerpt grows
 DECIDING = ("ACL", "Load_Balancer", "Logical_Router_Policy", "Logical_Router_Static_Route")
 AGREED, DISAGREED, REFUSED, UNKNOWN = 0, 1, 2, 3  # exit codes
 FAILURES = (Invalid, TraceFailed)
@@ -31,7 +41,10 @@ async def make_tracer(live: Live) -> Tracer:
     """Raises ``ConfigError`` for what does not answer."""
     remote(live.sb, "--sb")
     settings = live.settings()
-    dry_run = await live.dry_run(settings)
+    return _tracer(live, settings, await live.dry_run(settings))
+
+
+def _tracer(live: Live, settings: Config, dry_run: DryRun) -> Tracer:
     rows, macs = snapshot(dry_run.database.replica)
     dry_run.settle()
     network = LogicalNetwork(dry_run.engine.store, macs)
@@ -72,9 +85,7 @@ async def comparison(live: Live, asked: TraceRequest, flows: str | None, ask_nod
 
     Raises ``Invalid``, ``TraceFailed``, ``ConfigError``.
     """
-    tracer = await make_tracer(live)
-    made = tracer.desired(asked)
-    await tracer.ask_southbound(made)
+    tracer, made = await _traced(live, asked)
     if flows is None and ask_nodes:
         flows = ask_nodes(await _questions(tracer, made))
     if flows is not None:
@@ -84,8 +95,56 @@ async def comparison(live: Live, asked: TraceRequest, flows: str | None, ask_nod
 
 async def probes(live: Live, asked: TraceRequest) -> str:
     """The questions to the nodes, one a line: node, condition of ``ovs-vsctl find Interface``, flow; tabs between. Raises as that."""
+    return await _questions(*await _traced(live, asked))
+
+
+async def _traced(live: Live, asked: TraceRequest) -> tuple[Tracer, TraceComparison]:
+    """Asks the desired state and ovn-trace: in an excerpt of the cluster, or if that cannot answer in the whole."""
+    remote(live.sb, "--sb")
+    remote(live.nb, "--nb")
+    settings = live.settings()
+    try:
+        tracer, made = await _desired_in_excerpt(live, settings, asked)
+        await tracer.ask_southbound(made)
+        require_agreement(made)
+        return tracer, made
+    except (NeedsWholeCluster, *UNREADABLE) as reason:  # what cannot be read gets its message below
+        log.debug("trace.whole_cluster", reason=str(reason))
     tracer = await make_tracer(live)
-    return await _questions(tracer, tracer.desired(asked))
+    made = tracer.desired(asked)
+    await tracer.ask_southbound(made)
+    return tracer, made
+
+
+async def _desired_in_excerpt(live: Live, settings: Config, asked: TraceRequest) -> tuple[Tracer, TraceComparison]:
+    enabled = loading.load(plugins.CONTROLLER, settings)
+    async with Client.load(live.kubeconfig) as client:
+        excerpt = Excerpt(client, Northbound(live.nb, live.certificates()), enabled, settings)
+        return await traced_in(excerpt, asked, partial(_tracer, live, settings))
+
+
+async def traced_in(excerpt: Excerpt, asked: TraceRequest, tracer_of: Callable[[DryRun], Tracer]) -> tuple[Tracer, TraceComparison]:
+    """Follows the desired state, and lets *excerpt* grow until it has all that the packet meets. Raises ``Invalid``, and as *excerpt*."""
+    await excerpt.begin(asked)
+    for _ in range(MAX_ROUNDS):
+        tracer = tracer_of(await excerpt.dry_run())
+        try:
+            made = tracer.desired(asked)
+        except Invalid as invalid:
+            if isinstance(asked.source, AddressEnd) or isinstance(asked.target, AddressEnd):
+                raise NeedsWholeCluster("an object that is left out may have the address") from invalid
+            raise
+        if not await excerpt.grow(made.journey, tracer.network):
+            return tracer, made
+    raise NeedsWholeCluster("the packet meets ever more Namespaces")
+
+
+def require_agreement(made: TraceComparison) -> None:
+    """Raises ``NeedsWholeCluster`` if ovn-trace differs, or has met a row whose object is unknown. It may be one that is left out."""
+    for result in made.results:
+        met = [result.cause, *(step.cause for step in result.steps)]
+        if result.agrees is False or any(cause and not cause.object for cause in met):
+            raise NeedsWholeCluster("ovn-trace takes another way")
 
 
 async def _questions(tracer: Tracer, made: TraceComparison) -> str:

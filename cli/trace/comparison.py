@@ -16,6 +16,7 @@ from ovnloom.cli.trace.journey import AskPlugins, Choice, Journey, Outcome, Pass
 from ovnloom.cli.trace.live import Binding, Database, TraceResult
 from ovnloom.cli.trace.network import Cause, LogicalNetwork, Socket, read_socket, socket
 from ovnloom.cli.trace.question import ON_GATEWAY, Resolver
+from ovnloom.cli.trace.southbound import SouthboundExcerpt
 from ovnloom.cli.trace.walk import HOST_MAC, Packet, PacketPath, Step, Verdict, follow
 from ovnloom.core.desired.hop import Hop
 
@@ -102,6 +103,10 @@ class Tracer:
         self._network, self._resolver, self._database, self._causes = network, resolver, database, causes
         self._hop = lru_cache(4096)(hop)
 
+    @property
+    def network(self) -> LogicalNetwork:
+        return self._network
+
     def outcomes(self, asked: TraceRequest) -> tuple[Journey, list[Outcome]]:
         """The journey of request and reply, and what other choices of OVN would lead to. Raises ``Invalid``."""
         question = self._resolver.question(asked)
@@ -148,8 +153,9 @@ class Tracer:
             comparison.notes.append("ovn-trace is not asked: the path differs by node, and it does not read the variables of a chassis")
             return
         switch = self._network.ports[comparison.packet.inport].switch
-        trace = await live.ask(self._database, comparison.packet, switch, comparison.desired.backend)
-        logical = await live.rows_of(self._database, "Logical_Flow", [flow for _, _, flow in trace.met] + [trace.flow] * bool(trace.flow))
+        excerpt = SouthboundExcerpt(self._database, comparison.desired.places, self._addresses_on(comparison.desired))
+        trace = await live.ask(excerpt, comparison.packet, switch, comparison.desired.backend)
+        logical = await live.rows_of(excerpt, "Logical_Flow", [flow for _, _, flow in trace.met] + [trace.flow] * bool(trace.flow))
         result = self._result("ovn-trace", trace, logical)
         result.agrees = _same(self._as_chosen(comparison.packet, comparison.desired, trace), trace)
         if comparison.desired.returned and result.agrees is False:  # ovn-trace leaves the sender's address in it
@@ -158,6 +164,18 @@ class Tracer:
                 f"as if from {comparison.packet.src}: ovn-trace does not know that it comes from {comparison.desired.front}",
             )
         comparison.results.append(result)
+
+    def _addresses_on(self, way: PacketPath) -> str:
+        """Returns the IP and MAC addresses that ovn-trace will print if it takes *way*."""
+        addresses = [*(address for address, _ in way.backends), *way.next_hops]
+        macs = []
+        for router_port in (self._network.router_ports[name] for name in way.router_ports):
+            addresses += [own for own, _ in router_port.networks]
+            macs.append(router_port.mac)
+        if way.last:
+            addresses += [way.last.src, way.last.dst]
+        macs += [port.mac for address in addresses for port in self._network.holders(address)]
+        return " ".join([*map(str, addresses), *macs])
 
     def _as_chosen(self, packet: Packet, way: PacketPath, trace: TraceResult) -> PacketPath:
         """*way*, or that by another next hop if *trace* took one: which of several it is depends on a hash.

@@ -10,7 +10,7 @@ import asyncio
 import re
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
-from typing import Any
+from typing import Any, Protocol
 
 import msgspec
 
@@ -32,13 +32,23 @@ class TraceFailed(Exception):
     """A program could not be asked. The message says why."""
 
 
+class Programs(Protocol):
+    """Runs OVN's programs on the southbound database, or on an excerpt of it."""
+
+    async def run(self, program: str, *arguments: str) -> str: ...
+
+
 @dataclass(frozen=True, slots=True)
 class Database:
-    """The southbound one, as ``--sb`` and ``--tls`` name it. *before*: words in front of each command line."""
+    """The southbound one, as ``--sb`` and ``--tls`` name it.
+
+    *before*: words in front of each command line. *folder*: where programs that start so can reach a socket, if not in ``$TMPDIR``.
+    """
 
     remote: str
     tls: Tls | None = None
     before: tuple[str, ...] = ()
+    folder: str | None = None
 
     async def run(self, program: str, *arguments: str) -> str:
         """What *program* prints. Raises ``TraceFailed``."""
@@ -93,7 +103,7 @@ def microflow(packet: Packet) -> str:
     return " && ".join([*parts, f"{packet.protocol}.src == {packet.source_port}", f"{packet.protocol}.dst == {packet.port}"])
 
 
-async def ask(database: Database, packet: Packet, switch: str, backend: Socket | None = None) -> TraceResult:
+async def ask(database: Programs, packet: Packet, switch: str, backend: Socket | None = None) -> TraceResult:
     """*packet* enters *switch* as the first of its connection. *backend* is what it is balanced to, where there is a choice.
 
     ovn-trace takes a backend at its word only by giving the packet that address from the start. So it is asked without first:
@@ -213,7 +223,7 @@ class Logical:
     name: str = ""
 
 
-async def rows_of(database: Database, table: str, beginnings: Iterable[str]) -> Mapping[str, Logical]:
+async def rows_of(database: Programs, table: str, beginnings: Iterable[str]) -> Mapping[str, Logical]:
     """The rows of *table* by the beginnings of their UUIDs, as far as there are any. Raises ``TraceFailed``."""
     wanted = sorted(set(beginnings))
     if not wanted:

@@ -47,6 +47,7 @@ class OrphanCleanup:
         self.not_installed: collections.Counter[str] = collections.Counter()
         self._approved = ""
         self.keeps_tombstones = False  # in a dry run: the controller that has written their rows deletes them in time
+        self.keeps_all = False  # in a dry run over a part of the objects: the other rows are not orphans
 
     @property
     def digest(self) -> str:
@@ -74,6 +75,8 @@ class OrphanCleanup:
         desired; its deletion needs no approval.
         """
         self.awaiting_approval, self.not_installed = {}, collections.Counter()
+        if self.keeps_all:
+            return [], []
         tags = {tag for _, _, tag in replica.owned()}
         ours = self._plugins.installed | {SELECTOR_SETS_PLUGIN}
         not_installed = {tag for tag in tags if tag.partition("/")[0] not in ours}

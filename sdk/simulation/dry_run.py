@@ -226,6 +226,16 @@ class DryRun:
         for name, cache in reversed(self.caches.items()):
             if not await _listed(Reflector(client, cache), missing_ok):
                 self.absent.add(name)
+        self._begin()
+
+    def load_excerpt(self, objects: Mapping[str, Sequence[Object]]) -> None:
+        """Fills the caches with a part of a cluster's *objects*, by resource, and marks them for rendering. The rows of others stay."""
+        self.engine.orphan_cleanup.keeps_all = True
+        for name, cache in reversed(self.caches.items()):
+            cache.replace(objects[name], max(map(version_of, objects[name]), default=0))
+        self._begin()
+
+    def _begin(self) -> None:
         newest = max((version_of(obj) for cache in self.caches.values() for obj in cache.all()), default=0)
         self._versions = count(max(newest, *(cache.resource_version for cache in self.caches.values())) + 1)
         self._created = (datetime.now(UTC) + timedelta(minutes=1)).strftime("%Y-%m-%dT%H:%M:")

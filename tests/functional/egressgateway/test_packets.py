@@ -254,7 +254,7 @@ async def test_traffic_leaves_by_the_replicas_that_live(ovn: Ovn, connect: Open)
             assert seen_as(web, address(world, "db")) == address(world, "web"), "the Vpc's own traffic stays in it"
             assert not seen_once_as(nodes.outside, address(world, "idle")) and not seen_once_as(idle, FAR[0])
 
-        tracer = tracer_of(world, Database(ovn.remote("sb"), before=tuple(ovn.words())))
+        tracer = tracer_of(world, Database(ovn.remote("sb"), before=tuple(ovn.words()), folder=str(ovn.home)))
         for _ in range(4):  # ovn-trace takes any of the next hops
             comparison = tracer.desired(TraceRequest.read(f"{TEAM}/web", f"{FAR[0]}:{PORT}"))
             await tracer.ask_southbound(comparison)
@@ -333,7 +333,7 @@ async def test_on_a_vlan_a_reply_may_come_back_by_the_other_replica(ovn: Ovn, co
         world.apply({**routed, "spec": {**routed["spec"], "trafficPolicy": "Cluster"}})
         await recorder.write(session)
         nodes.settle()
-        tracer = tracer_of(world, Database(ovn.remote("sb"), before=tuple(ovn.words())))
+        tracer = tracer_of(world, Database(ovn.remote("sb"), before=tuple(ovn.words()), folder=str(ovn.home)))
         followed = set[str]()
         for dp_hash in range(1, 5):
             comparison = tracer.desired(TraceRequest.read(f"{TEAM}/db", f"{FAR[0]}:{PORT}"))

@@ -78,7 +78,7 @@ async def test_each_pod_is_seen_as_its_rule_says(ovn: Ovn, connect: Open) -> Non
             assert seen_as(nodes.outside, OVN_FIP) == seen_as(nodes.outside, LOAD_BALANCER) == HOST[0]
             assert seen_as(own, EIP[0]) == OVN_FIP, "the router has now learned which port answers for the EIP"
 
-        tracer = tracer_of(world, Database(ovn.remote("sb"), before=tuple(ovn.words())))
+        tracer = tracer_of(world, Database(ovn.remote("sb"), before=tuple(ovn.words()), folder=str(ovn.home)))
         for source in ("d/web", "d/own"):
             comparison = tracer.desired(TraceRequest.read(source, f"{EIP[0]}:{PORT}"))
             await tracer.ask_southbound(comparison)

@@ -24,6 +24,7 @@ from ovnloom.sdk.names import ALLOW_ANY_SENDER, ALLOWED_NAMESPACES, HAIRPIN_IPS
 from ovnloom.sdk.testing import pod
 from tests.functional.ovn_server import Ovn
 from tests.functional.service.bridge import Bridge
+from tests.functional.trace.whole import with_whole_southbound
 from tests.plugins.acl.words import network_policy, security_group, subnet
 from tests.plugins.loadbalancer.words import BLUE, CHOSEN, EXTERNAL, balanced
 from tests.plugins.service.words import endpoint, piece, service
@@ -39,10 +40,12 @@ A, D, R = Verdict.ALLOWED, Verdict.DROPPED, Verdict.REJECTED
 async def trace(bridge: Bridge, source: str, target: str, protocol: str = "", family: int = 0) -> TraceComparison:
     rows, macs = command.snapshot(bridge.world.database.replica)
     network = LogicalNetwork(bridge.world.engine.store, macs)
-    database = Database(bridge.ovn.remote("sb"), before=tuple(bridge.ovn.words()))
+    database = Database(bridge.ovn.remote("sb"), before=tuple(bridge.ovn.words()), folder=str(bridge.ovn.home))
     tracer = Tracer(network, Resolver(network, bridge.world.caches), database, command.causes(network, rows))
-    comparison = tracer.desired(TraceRequest.read(source, target, protocol, family))
+    asked = TraceRequest.read(source, target, protocol, family)
+    comparison = tracer.desired(asked)
     await tracer.ask_southbound(comparison)
+    assert report.json(comparison) == report.json(await with_whole_southbound(tracer, asked))
     return comparison
 
 
