@@ -23,6 +23,8 @@ STANDARD = {
     "driver.py", "rbac.yaml", "admission.yaml", "manifests.yaml", "README.md", "INTERNALS.md", "crds",
 }  # fmt: skip
 PLUGINS = repository.plugins()
+FORMER_FORM = {"acl", "flows", "page"}  # their READMEs do not start with the example yet
+LONGEST_INTRODUCTION = 90  # words
 every_plugin = pytest.mark.parametrize("name", PLUGINS)
 
 
@@ -84,6 +86,20 @@ def test_files(name: str) -> None:
         assert f"`{further}`" in pages(name), f"{further} is not a standard name, and INTERNALS.md does not say what it is for"
     has_settings = plugin_class(CONTROLLER, name).config_class is not NoSettings
     assert ("settings.py" in held) == has_settings
+
+
+@pytest.mark.parametrize("name", [name for name in PLUGINS if name not in FORMER_FORM])
+def test_the_readme_is_a_page_for_users(name: str) -> None:
+    """The rules for all plugins ask less: they accept the form of 0.3, and rows in the README."""
+    text = repository.text(f"plugins/{name}/README.md")
+    title, _, introduction = text.partition("\n## ")[0].partition("\n")
+    sections = repository.sections(text)
+    assert title != f"# {name}", "the title has the words that people search for"
+    assert next(iter(sections)) == "Example"
+    assert len(introduction.split()) <= LONGEST_INTRODUCTION, "two or three sentences come before the example"
+    assert "by default" in " ".join(introduction.split()), "the introduction says whether the plugin is on"
+    assert not sections.keys() & {"What it does", "How it works", "Rows", "Test objects"}, "internals belong in INTERNALS.md"
+    assert "None." not in map(str.strip, sections.values()), "leave out a section that has nothing to say"
 
 
 @every_plugin
