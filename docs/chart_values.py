@@ -12,7 +12,7 @@ import yaml
 
 CHART = Path(__file__).resolve().parent.parent / "deploy" / "chart"
 HEADER = "<!-- Written by docs/generate.py from values.yaml, values.schema.json and keys.yaml in deploy/chart: change them there. -->\n\n"
-INTRODUCTION = """# The chart's values
+INTRODUCTION = """# Helm chart values
 
 Set values with `--set networking.NET_STACK=dual_stack`, or in a file with `-f`. Wrong values and unknown keys are refused with a message.
 [install.md](install.md) explains the most important ones.

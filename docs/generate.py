@@ -341,8 +341,8 @@ def sdk_page(name: str) -> str:
 def sdk_pages() -> dict[str, str]:
     from ovnloom import sdk
 
-    first = [HEADER + f"# ovnloom.sdk\n\n{markdown(sdk.__doc__)}\n"]
-    parts = [HEADER + "# ovnloom.sdk: advanced\n\nAll names beyond the [everyday ones](sdk.md), and the submodules.\n"]
+    first = [HEADER + f"# SDK reference\n\n{markdown(sdk.__doc__)}\n"]
+    parts = [HEADER + "# Advanced SDK reference\n\nAll names beyond the [everyday ones](sdk.md), and the submodules.\n"]
     kinds = {name: value for name in controller.__all__ if isinstance(value := getattr(controller, name), Kind)}
     for title, names in TOPICS.items():
         found = {name: getattr(controller, name) for name in names}

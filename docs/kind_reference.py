@@ -121,33 +121,26 @@ def _allowed_values(declared: Field) -> str:
     return declared.format.what if declared.format else ""
 
 
-def _default(row: Row) -> str:
+def _sentences(row: Row) -> Iterator[str]:
+    """Yields the description of a field, then what its declaration adds."""
+    yield re.sub(r"([|<*])", r"\\\1", row.declared.description).removesuffix(".") + "."
+    if values := _allowed_values(row.declared):
+        yield f"Values: {values}."
     if row.declared.required:
-        return "required"
-    if row.default is None:
-        return ""
-    return f"`{row.default if isinstance(row.default, str) else json.dumps(row.default)}`"
+        yield "**Required.**"
+    elif row.default is not None:
+        yield f"Default: `{row.default if isinstance(row.default, str) else json.dumps(row.default)}`."
 
 
-def _escaped(text: str) -> str:
-    """Returns plain *text* for a cell of a table."""
-    return re.sub(r"([|<*])", r"\\\1", text)
-
-
-def _spec_table(kind: Kind[Any], plugin: str) -> Iterator[str]:
-    yield "| field of `spec` | type | default | values | description |\n|---|---|---|---|---|"
-    for row in rows_of(kind, "spec"):
-        description = _escaped(row.declared.description)
+def _table(kind: Kind[Any], part: str, plugin: str) -> str:
+    lines = [f"| field of `{part}` | type | description |", "|---|---|---|"]
+    for row in rows_of(kind, part):
+        sentences = list(_sentences(row))
         for name, other in plugin_classes().items():
-            if name != plugin and f"{kind.kind}.spec.{row.path}" in other.supported_fields:
-                description += f" Plugin: {plugin_link(name)}."
-        yield f"| `{row.path}` | {row.type_name} | {_default(row)} | {_allowed_values(row.declared)} | {description} |"
-
-
-def _status_table(kind: Kind[Any]) -> Iterator[str]:
-    yield "| field of `status` | type | description |\n|---|---|---|"
-    for row in rows_of(kind, "status"):
-        yield f"| `{row.path}` | {row.type_name} | {_escaped(row.declared.description)} |"
+            if name != plugin and f"{kind.kind}.{part}.{row.path}" in other.supported_fields:
+                sentences.append(f"Plugin: {plugin_link(name)}.")
+        lines.append(f"| `{row.path}` | {row.type_name} | {' '.join(sentences)} |")
+    return "\n".join(lines)
 
 
 def summary(kind: Kind[Any]) -> str:
@@ -169,10 +162,9 @@ def _section(kind: Kind[Any], plugin: str) -> Iterator[str]:
     yield f"{summary(kind)} The page of the plugin {plugin_link(plugin)} explains it."
     names = ", ".join(filter(None, (f"`{kind.plural}`", _short_names(kind))))
     yield f"API version: `{kind.api_version}`. Scope: {_scope(kind)}. Names for `kubectl`: {names}."
-    if rows_of(kind, "spec"):
-        yield "\n".join(_spec_table(kind, plugin))
-    if rows_of(kind, "status"):
-        yield "\n".join(_status_table(kind))
+    for part in ("spec", "status"):
+        if rows_of(kind, part):
+            yield _table(kind, part, plugin)
 
 
 def page() -> str:

@@ -16,7 +16,7 @@ from pathlib import Path
 HOME, INDEX = "README.md", "docs/README.md"
 # Each of these must be in the index.
 PAGES = ("*.md", "docs/**/*.md", "plugins/*/*.md", "examples/*/README.md", "sandbox/README.md", "tests/bench/README.md")
-ROW = re.compile(r'\| \[(?P<title>[^\]]+)\]\((?P<target>[^)\s]+)(?: "(?P<pattern>[^"]+)")?\)')
+ROW = re.compile(r'\| \[(?P<title>[^\]]+)\]\((?P<target>[^)\s]+)(?: "(?P<pattern>[^"]+)")?\) *\| *(?P<summary>.*?) *\|')
 
 
 @dataclass(frozen=True, slots=True)
@@ -78,6 +78,15 @@ def _entry(root: Path, row: re.Match[str]) -> Section | str:
 
 def _matching(root: Path, pattern: str) -> list[str]:
     return sorted(path.relative_to(root).as_posix() for path in root.glob(pattern))
+
+
+def summaries(root: Path) -> dict[str, str]:
+    """Returns what the index says about each page, as plain text."""
+    found = {}
+    for row in ROW.finditer((root / INDEX).read_text()):
+        without_links = re.sub(r"\[(.*?)\]\(.*?\)", r"\1", row["summary"])
+        found[resolved(INDEX, row["target"])] = without_links.replace("`", "")
+    return found
 
 
 def faults(root: Path, manual: Section) -> Iterator[str]:

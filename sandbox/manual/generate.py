@@ -10,6 +10,8 @@ import subprocess
 import sys
 import tempfile
 from collections.abc import Mapping
+from html import escape
+from itertools import chain
 from pathlib import Path
 
 from ovnloom.sandbox.manual import contents, pages
@@ -67,11 +69,23 @@ def _write(path: Path, content: bytes) -> None:
     path.write_bytes(content)
 
 
-def order_search_index(index: Path, manual: Section) -> None:
-    """Sorts *index* like the navigation. Equal matches are shown in its order, so pages for users come before those for contributors."""
-    places = {page.removesuffix("README.md").removesuffix(".md").rstrip("/"): place for place, page in enumerate(manual.pages())}
+def tune_search(index: Path, manual: Section, summaries: Mapping[str, str]) -> None:
+    """Rewrites Zensical's search *index*, which has an item for each heading.
+
+    A match in a heading beats any in the text, so the title of a page gets its summary. Equal matches are shown in the order of the
+    items, so that becomes the navigation's: pages for users come before those for contributors.
+    """
+    paths = manual.pages()
+    by_url = {path.removesuffix("README.md").removesuffix(".md").rstrip("/"): path for path in paths}
+    items_of_page: dict[str, list[dict[str, str]]] = {path: [] for path in paths}
     content = json.loads(index.read_text())
-    content["items"].sort(key=lambda item: places[item["location"].partition("#")[0].rstrip("/")])
+    for item in content["items"]:
+        url, _, anchor = item["location"].partition("#")
+        path = by_url[url.rstrip("/")]
+        if not anchor and path in summaries:
+            item["title"] += f" — {escape(summaries[path], quote=False)}"
+        items_of_page[path].append(item)
+    content["items"] = list(chain.from_iterable(items_of_page.values()))
     index.write_text(json.dumps(content, separators=(",", ":")))
 
 
@@ -91,7 +105,7 @@ def generate(root: Path, output: Path, mermaid: Path, url: str, source_url: str)
         done = subprocess.run([sys.executable, "-m", "zensical", "build", "--strict"], cwd=project, capture_output=True, text=True)
         if done.returncode:
             raise BrokenManual(done.stdout + done.stderr)
-        order_search_index(project / "site/search.json", manual)
+        tune_search(project / "site/search.json", manual, contents.summaries(root))
         shutil.rmtree(output, ignore_errors=True)
         shutil.copytree(project / "site", output)
 

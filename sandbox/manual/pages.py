@@ -52,9 +52,14 @@ class Page:
     anchors: dict[int, str]
 
 
+def _is_comment(token: Token) -> bool:
+    """Says whether it is one of HTML. Above the title, the search would take it for a section of its own."""
+    return token.type == "html_block" and token.content.startswith("<!--") and token.content.rstrip().endswith("-->")
+
+
 def parse(path: str, markdown: str) -> Page:
     """Parses a page, and gives its headings the anchors that GitHub does."""
-    tokens = PARSER.parse(markdown)
+    tokens = [token for token in PARSER.parse(markdown) if not _is_comment(token)]
     anchors: dict[int, str] = {}
     for position, token in enumerate(tokens):
         if token.type != "heading_open":

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 from pathlib import Path
 
 import pytest
@@ -110,3 +111,16 @@ def test_a_link_to_a_source_file_leads_to_the_git_host_or_is_text(root: Path) ->
     link = "[rows](../plugins/nat/rows.py)"
     assert "<a>rows</a>" in staged(root, link)
     assert '<a href="https://example.com/v1/plugins/nat/rows.py">rows</a>' in staged(root, link, "https://example.com/v1/")
+
+
+def test_a_comment_above_the_title_is_left_out() -> None:
+    assert pages.for_zensical(pages.parse("a.md", "<!-- generated -->\n\n# Title\n")).startswith("# Title")
+
+
+def test_search_finds_the_summary_of_a_page_and_keeps_the_order_of_the_index(root: Path) -> None:
+    index = root / "search.json"
+    headings = {"plugins/nat/INTERNALS/#rows": "Rows", "docs/nat/": "NAT", "docs/nat/#example": "Example", "": "ovnloom"}
+    index.write_text(json.dumps({"items": [{"location": location, "title": title} for location, title in headings.items()]}))
+    generate.tune_search(index, contents.read(root), contents.summaries(root))
+    titles = [item["title"] for item in json.loads(index.read_text())["items"]]
+    assert titles == ["ovnloom", "NAT — addresses, as decided", "Example", "Rows"]

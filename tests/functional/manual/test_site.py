@@ -21,10 +21,14 @@ pytestmark = pytest.mark.tools  # not among the fast tests, which download nothi
 
 # What people type, and the page that must be among the first three results.
 SEARCHES = {
+    "floating IP": "plugins/nat/",
+    "egress IP": "plugins/egressgateway/",
+    "static IP": "plugins/subnet/",
     "live migration": "docs/kubevirt/",
     "NetworkPolicy": "plugins/acl/",
     "upgrade": "docs/upgrade/",
-    "ip_address": "plugins/subnet/",
+    "ip_address": "docs/annotations/",
+    "OvnFip": "docs/kinds/",
 }
 
 
