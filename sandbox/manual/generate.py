@@ -72,10 +72,13 @@ def _write(path: Path, content: bytes) -> None:
 def tune_search(index: Path, manual: Section, summaries: Mapping[str, str]) -> None:
     """Rewrites Zensical's search *index*, which has an item for each heading.
 
-    A match in a heading beats any in the text, so the title of a page gets its summary. Equal matches are shown in the order of the
-    items, so that becomes the navigation's: pages for users come before those for contributors.
+    A match in a heading beats any in the text, so the title of a page gets its summary. An early match in a heading beats a later one,
+    so the headings of the last tab, which is for contributors, get a prefix. Equal matches keep the order of the items, so that becomes
+    the navigation's.
     """
     paths = manual.pages()
+    last_tab = manual.entries[-1]
+    for_contributors = last_tab.pages() if isinstance(last_tab, Section) else []
     by_url = {path.removesuffix("README.md").removesuffix(".md").rstrip("/"): path for path in paths}
     items_of_page: dict[str, list[dict[str, str]]] = {path: [] for path in paths}
     content = json.loads(index.read_text())
@@ -84,6 +87,8 @@ def tune_search(index: Path, manual: Section, summaries: Mapping[str, str]) -> N
         path = by_url[url.rstrip("/")]
         if not anchor and path in summaries:
             item["title"] += f" — {escape(summaries[path], quote=False)}"
+        if path in for_contributors:
+            item["title"] = f"For contributors: {item['title']}"
         items_of_page[path].append(item)
     content["items"] = list(chain.from_iterable(items_of_page.values()))
     index.write_text(json.dumps(content, separators=(",", ":")))

@@ -117,10 +117,10 @@ def test_a_comment_above_the_title_is_left_out() -> None:
     assert pages.for_zensical(pages.parse("a.md", "<!-- generated -->\n\n# Title\n")).startswith("# Title")
 
 
-def test_search_finds_the_summary_of_a_page_and_keeps_the_order_of_the_index(root: Path) -> None:
+def test_search_finds_the_summary_of_a_page_and_prefers_pages_for_users(root: Path) -> None:
     index = root / "search.json"
     headings = {"plugins/nat/INTERNALS/#rows": "Rows", "docs/nat/": "NAT", "docs/nat/#example": "Example", "": "ovnloom"}
     index.write_text(json.dumps({"items": [{"location": location, "title": title} for location, title in headings.items()]}))
     generate.tune_search(index, contents.read(root), contents.summaries(root))
     titles = [item["title"] for item in json.loads(index.read_text())["items"]]
-    assert titles == ["ovnloom", "NAT — addresses, as decided", "Example", "Rows"]
+    assert titles == ["ovnloom", "NAT — addresses, as decided", "Example", "For contributors: Rows"]
