@@ -109,7 +109,8 @@ def used_keys() -> set[str]:
 def test_the_reference_has_the_annotations_and_labels_that_the_code_uses() -> None:
     described = {entry.key.removesuffix("DIGEST") for entry in ANNOTATIONS.entries()}
     used = used_keys()
-    assert not used - described, "describe them in docs/annotations.yaml, and run docs/generate.py"
+    missing = sorted(used - described)
+    assert not missing, f"describe {', '.join(missing)} in docs/annotations.yaml, and run docs/generate.py"
     assert not {key for key in described - used if KEY.match(key)}, "remove them from docs/annotations.yaml"
 
 
@@ -121,4 +122,5 @@ def test_an_annotation_is_listed_with_the_object_and_the_plugin_that_supports_it
             if not KEY.match(key.removeprefix("label ")):
                 continue
             listed = [entry for entry in entries if entry.key == key.removeprefix("label ") and kind in f"{entry.on} {entry.meaning}"]
-            assert (name, key.startswith("label ")) in {(entry.plugin, entry.is_label) for entry in listed}, supported
+            of_plugin = [entry for entry in listed if entry.plugin == name or KINDS.plugin_link(name) in entry.meaning]
+            assert key.startswith("label ") in {entry.is_label for entry in of_plugin}, f"docs/annotations.yaml lacks {supported} of {name}"

@@ -360,6 +360,7 @@ spec:
                 description: The Namespace of the Pods; empty if namespaceSelector chooses them.
                 type: string
               namespaceSelector:
+                description: The Namespaces of the Pods.
                 type: object
                 properties:
                   matchExpressions:
@@ -384,6 +385,7 @@ spec:
                       type: string
                 x-kubernetes-map-type: atomic
               podSelector:
+                description: The Pods that the rules apply to.
                 type: object
                 properties:
                   matchExpressions:
