@@ -27,6 +27,7 @@ PARTS = "Parts of the product, which the chart starts"
 app = typer.Typer(cls=PluginCommands, no_args_is_help=True, pretty_exceptions_enable=False)
 
 # Optional, because typer reads it at run time on 3.11
+Enforce = Annotated[bool, typer.Option("--enforce", help="Treat the audited policies in the manifests as enforced.")]
 Files = Annotated[Optional[list[str]], typer.Option("--file", "-f", help="Manifests: a file, a folder, or - for stdin. Repeatable.")]  # noqa: UP045
 
 PASS_ON = {"allow_extra_args": True, "ignore_unknown_options": True}  # a command that has commands
@@ -380,14 +381,17 @@ def plan(
     tls: TlsDir = "",
     output: Output = "text",
     exit_code: Annotated[bool, typer.Option("--exit-code", help="Exit with 1 if anything would change.")] = False,
+    enforce: Enforce = False,
 ) -> None:
     """What manifests, or another --config, would change in OVN and in Kubernetes; nothing is written.
 
     Without manifests: what is pending. With OVNLOOM_CONFIG set, another --config is compared with that one.
     """
-    from ovnloom.cli.plan import command
+    from ovnloom.cli.plan import audits, command
 
     manifests = command.read(file or [])
+    if enforce:
+        manifests = audits.enforced(manifests)
     in_force, replacement = command.configurations(config)
     request = command.PlanRequest(manifests, delete, namespace, replacement)
     live = Live(nb=nb, kubeconfig=kubeconfig, tls=tls, config=in_force)
@@ -407,13 +411,14 @@ def verify(
     config: ConfigFile = None,
     junit: Annotated[Optional[Path], typer.Option(help="Write the results to this file as JUnit XML.")] = None,  # noqa: UP045
     output: Output = "text",
+    enforce: Enforce = False,
 ) -> None:
     """Tests network policies against your expectations. It reads manifests and needs no cluster."""
     from ovnloom.cli.verify import command
     from ovnloom.core.process import log
 
     log.configure("error")
-    if not command.verify(expectations, file or [], namespace, config, junit, output):
+    if not command.verify(expectations, file or [], namespace, config, junit, output, enforce=enforce):
         raise typer.Exit(1)
 
 

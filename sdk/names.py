@@ -101,6 +101,7 @@ ALLOW_ANY_SENDER = "ovnloom.io/allow-port-security-off"  # "true": pods may send
 ALLOW_ROUTES = "ovnloom.io/allow-bgp"  # "true": pods may ask that routers are told where they are
 ALLOWED_NAMESPACES = "ovnloom.io/namespaces"  # on Subnets and SecurityGroups: whose pods may ask for them, with commas between
 AUDIT = "ovnloom.io/audit"  # on policies: "true": it is not enforced, and flows shows what it would drop
+EGRESS_DOMAINS = "ovnloom.io/egress-domains"  # on NetworkPolicies: the DNS names that their Pods may reach
 SHOWS_AUDITS = f"NetworkPolicy.{AUDIT}"  # in ``supported_fields`` of the plugin that does
 NIC = "ovnloom.io/nic"  # on Subnets outside OVN: the device of the nodes that is in this network
 # On Services of the type LoadBalancer. The last one is written by the controller: the addresses in ``status`` that are ours.
@@ -179,6 +180,7 @@ __all__ = [
     "APPLIED_SPEC",
     "APPROVED",
     "ASSIGNED_IPS",
+    "AUDIT",
     "AWAITED_TABLE",
     "BGP",
     "CHASSIS",
@@ -193,6 +195,7 @@ __all__ = [
     "DEFAULT_PROVIDER",
     "DEFAULT_ROUTE",
     "DNS_LABEL",
+    "EGRESS_DOMAINS",
     "EXCLUDE_IPS",
     "EXTERNAL_SUBNET",
     "FORMER_BLOCKS",
@@ -242,6 +245,7 @@ __all__ = [
     "ROUTER_OF",
     "ROUTES",
     "SEES_CLIENTS",
+    "SHOWS_AUDITS",
     "SIGNER",
     "SUBMARINER_GATEWAY",
     "SUBNET_LABEL",

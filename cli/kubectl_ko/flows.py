@@ -95,7 +95,7 @@ def endpoint_name(endpoint: Mapping[str, str]) -> str:
 
 def rule_name(rule: Mapping[str, Any]) -> str:
     name = "/".join(filter(None, (rule.get("namespace"), rule.get("name"))))
-    text = " ".join(filter(None, (rule["kind"], name, rule.get("domain") or rule.get("field"))))
+    text = " ".join(filter(None, (rule["kind"], name, rule.get("field"), rule.get("domain"))))
     return f"{text}: no {rule['direction']} rule allows it" if rule.get("isolation") else text
 
 
@@ -104,10 +104,13 @@ def suggest(cluster: Cluster, words: list[str]) -> None:
     parser = Parser("kubectl ko flows suggest", description=about)
     parser.add_argument("-n", "--namespace", required=True)
     parser.add_argument("--since", type=duration, help="such as 2h; default: all that is recorded")
+    parser.add_argument("--audit", action="store_true", help="write policies that drop nothing: flows shows what they would drop")
+    parser.add_argument("--addresses", action="store_true", help="allow outside destinations by address, even where the name is known")
     parser.add_argument("--dir", type=Path, default=Path(), help="where to write the two files; default: here")
     parser.add_argument("--force", action="store_true", help="overwrite them")
     options = parser.parse_args(words)
-    answer = ask_plugin(cluster, "flows", "suggestions", namespace=options.namespace, since=options.since)
+    switches = {name: "true" for name in ("audit", "addresses") if getattr(options, name)}  # an older server knows neither
+    answer = ask_plugin(cluster, "flows", "suggestions", namespace=options.namespace, since=options.since, **switches)
     policies, expectations = (options.dir / f"{options.namespace}-{name}" for name in ("policies.yaml", "expectations.txt"))
     if not options.force and (existing := next(filter(Path.exists, (policies, expectations)), None)):
         raise CommandError(f"{existing} exists; move it away, or add --force")
@@ -119,4 +122,7 @@ def suggest(cluster: Cluster, words: list[str]) -> None:
         raise CommandError(f"{error.filename}: {error.strerror}") from None
     sys.stderr.writelines(f"note: {warning}\n" for warning in answer["warnings"])
     print(f"wrote {policies} and {expectations}. Existing policies still count. Check these on the page, or with:")
-    print(f"  kubectl ko verify {expectations} -f {policies}\n  kubectl ko plan -f {policies}")
+    manifests = f"-f {policies}{' --enforce' if options.audit else ''}"
+    print(f"  kubectl ko verify {expectations} {manifests}\n  kubectl ko plan {manifests}")
+    if options.audit:
+        print(f"Once applied, see what they would drop with:\n  kubectl ko flows -n {options.namespace} --verdict audited")

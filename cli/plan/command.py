@@ -13,6 +13,7 @@ from typing import TYPE_CHECKING, Any
 import msgspec
 
 from ovnloom.cli import differences
+from ovnloom.cli.plan import audits
 from ovnloom.cli.plan.connections import Effects, split
 from ovnloom.cli.plan.manifests import BadManifest, Manifest, parse
 from ovnloom.cli.plan.plan import Plan, apply, contributors, delete, plan_changes, without_rows
@@ -99,7 +100,8 @@ async def answer(live: Live, request: PlanRequest) -> Answer:
         raise ConfigError([str(bad)]) from bad
     plan = plan_changes(dry_run, known)
     effects = seen.effects(outcomes, seen.outcomes(dry_run, request.config or settings)) if seen else None
-    return Answer(pending, plan, misspelt + done.notes + without_rows(dry_run, done.created), done.requested, effects)
+    notes = misspelt + done.notes + without_rows(dry_run, done.created) + ([] if request.deleted else audits.notes(manifests))
+    return Answer(pending, plan, notes, done.requested, effects)
 
 
 def _title(key: Key, verb: Verb | None) -> str:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
+from dataclasses import replace
 from functools import partial
 from typing import TYPE_CHECKING, Annotated
 
@@ -32,6 +33,12 @@ class Connection(msgspec.Struct):
     question: str
 
 
+class SeenConnection(Connection):
+    """*domain* is the name by which the source has looked up the destination."""
+
+    domain: str = ""
+
+
 class Changed(Connection):
     cut: bool
     reason: str
@@ -55,7 +62,7 @@ class Effects(msgspec.Struct):
 
 
 class Seen(msgspec.Struct):
-    connections: Annotated[list[Connection], msgspec.Meta(max_length=10_000)] = []
+    connections: Annotated[list[SeenConnection], msgspec.Meta(max_length=10_000)] = []
     omitted: int = 0
     warnings: list[str] = []
 
@@ -64,14 +71,15 @@ class Seen(msgspec.Struct):
         network = LogicalNetwork(dry_run.engine.store, snapshot(dry_run.database.replica)[1])
         resolver = Resolver(network, dry_run.caches, settings, dry_run.engine.rendering.view())
 
-        def outcome(question: str) -> Outcome:
+        def outcome(connection: SeenConnection) -> Outcome:
             try:
-                found = travel(resolver, partial(hop, dry_run), resolver.question(TraceRequest.of_line(question))).outcome
+                asked = replace(TraceRequest.of_line(connection.question), domain=connection.domain)
+                found = travel(resolver, partial(hop, dry_run), resolver.question(asked)).outcome
             except Invalid as invalid:
                 return Verdict.UNKNOWN, str(invalid)
             return found.verdict, found.reason or found.verdict.value
 
-        return [outcome(connection.question) for connection in self.connections]
+        return [outcome(connection) for connection in self.connections]
 
     def effects(self, before: Sequence[Outcome], after: Sequence[Outcome]) -> Effects:
         checked, changed = set[str](), dict[tuple[bool, str], Changed]()

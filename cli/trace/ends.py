@@ -76,6 +76,7 @@ class TraceRequest:
     protocol: str
     port: int | None
     family: int  # 4 or 6; 0: the first that both ends have
+    domain: str = ""  # by which the source has looked up the target
 
     @classmethod
     def read(cls, source: str, target: str, protocol: str = "", family: int = 0, more: Sequence[str] = ()) -> TraceRequest:

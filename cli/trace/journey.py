@@ -174,7 +174,8 @@ class _Traveller:
 
     def _into_ovn(self, port: Port, flow: Flow, node: str = "", gateway: Address | None = None, ttl: int = TTL) -> None:
         packet = self._resolver.entering(port, flow, node, gateway)
-        self._follow(replace(packet, ttl=ttl), learned=(port.switch, flow.dst) in self._connections.neighbours)
+        domain = self._question.domain if port == self._question.source.port else ""  # a gateway on the way has not looked it up
+        self._follow(replace(packet, ttl=ttl, domain=domain), learned=(port.switch, flow.dst) in self._connections.neighbours)
 
     def _follow(self, packet: Packet, *, learned: bool = False) -> None:
         if len(self._course.legs) > MAX_LEGS:

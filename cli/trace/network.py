@@ -12,6 +12,7 @@ from dataclasses import dataclass, field, replace
 from functools import cached_property, lru_cache
 from typing import TypeAlias
 
+from ovnloom.cli.trace.domains import Terms, terms_in
 from ovnloom.core.base import net
 from ovnloom.core.base.net import Address, Network
 from ovnloom.core.desired.desired_row import Contributor, DesiredRow
@@ -61,6 +62,7 @@ class Rule:
     cause: Cause
     label: int = 0  # for the connection
     by_chassis: bool = False  # its match differs on other nodes
+    domains: Terms = ()
 
 
 @dataclass(frozen=True, slots=True)
@@ -426,6 +428,7 @@ class LogicalNetwork:
 
     def _rules(self) -> None:
         by_group: dict[str, list[Rule]] = defaultdict(list)
+        domains_of_sets = {key.key: domain for key, _, _, row in self._tables["Address_Set"] if (domain := self._domain(key, row))}
         for key, _, contributor, row in self._tables["ACL"]:
             if row.parent is None:
                 continue
@@ -434,6 +437,8 @@ class LogicalNetwork:
             cause = _cause(key, contributor, str(columns.get("name", "")), f"{action} if {match}")
             tier, priority = _number(columns.get("tier")), _number(columns.get("priority"))
             rule = Rule(str(columns.get("direction", "")), tier, priority, match, action, after, cause, _number(columns.get("label")))
+            if terms := terms_in(match, self._domain(key, row), domains_of_sets):
+                rule = replace(rule, domains=terms)
             if row.parent.row.table == "Logical_Switch":
                 if switch := self.switches.get(row.parent.row.key):
                     switch.rules.append(rule)
@@ -446,6 +451,9 @@ class LogicalNetwork:
         for switch in self.switches.values():
             switch.rules.sort(key=lambda rule: (rule.tier, -rule.priority, rule.action == "drop"))
             switch.stateful = any(rule.action == "allow-related" for rule in switch.rules)
+
+    def _domain(self, key: RowKey, row: Row) -> str:
+        return self._columns(key, row, "external_ids").get("domain", "")
 
     def _markings(self) -> None:
         for key, _, _, row in self._tables["QoS"]:

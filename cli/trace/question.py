@@ -60,11 +60,12 @@ class Endpoint:
 
 @dataclass(frozen=True, slots=True)
 class Question:
-    """*flow* is the first packet as it leaves *source*."""
+    """*flow* is the first packet as it leaves *source*. *domain* is the name by which that has looked up the target."""
 
     source: Endpoint
     target: Endpoint
     flow: Flow
+    domain: str = ""
 
 
 class Announced(NamedTuple):
@@ -104,7 +105,7 @@ class Resolver:
             self._require_one_meaning(asked, source.port, target.port, dst)
         if source.node and not isinstance(asked.source, AddressEnd):
             src = self._source_on_node(source.node, dst) or src
-        return Question(source, target, Flow(asked.protocol, src, SOURCE_PORT, dst, asked.port or target.number))
+        return Question(source, target, Flow(asked.protocol, src, SOURCE_PORT, dst, asked.port or target.number), asked.domain)
 
     def _seen_from_outside(self, end: End, target: Endpoint) -> Endpoint:
         """Returns *target* for a sender outside the cluster, which reaches a Service only by its addresses in external Subnets."""

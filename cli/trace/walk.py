@@ -7,6 +7,7 @@ both sides are told; the first step that stops it decides. A request leaves entr
 from __future__ import annotations
 
 from collections.abc import Iterable, Mapping, Sequence
+from contextlib import suppress
 from dataclasses import dataclass, field
 from enum import Enum
 from functools import lru_cache
@@ -16,6 +17,7 @@ from msgspec import Struct
 from msgspec.structs import replace
 
 from ovnloom.cli.trace.conntrack import Connections, Flow, State, Zone
+from ovnloom.cli.trace.domains import for_name
 from ovnloom.cli.trace.network import (
     FROM,
     TO,
@@ -96,6 +98,7 @@ class Packet(Struct, frozen=True):  # copied at each step, which is slow for a d
     turn: int = 0
     mark: int = 0  # it stays on one node
     label: int = 0  # of its connection, in the zone that gave it its *state*
+    domain: str = ""  # by which the sender has looked up the destination
 
     @property
     def flow(self) -> Flow:
@@ -258,8 +261,9 @@ def _matching_rules(
             if (filled := network.on_chassis(rule, chassis)) is None:
                 continue
             rule = filled
+        match = for_name(rule.match, rule.domains, packet.domain, packet.dst) if rule.domains else rule.match
         try:
-            met = parse(rule.match)(fields, network.names)
+            met = parse(match)(fields, network.names)
         except Unreadable as reason:
             raise Unreadable(f"{rule.cause.table} {rule.cause.key}: {reason}") from reason
         if met and rule.action == "pass":
@@ -482,8 +486,30 @@ class _Walk:
             return []
         rule = next((rule for rule in met if rule.action != "pass"), None)
         self.way.by_chassis |= any(one.by_chassis for one in met)
-        self.stop(stage, place, verdict_of(rule), rule.cause if rule else None)
+        note = self._allowed_by_name(switch) if after_balancing and not verdict_of(rule).passes else ""
+        self.stop(stage, place, verdict_of(rule), rule.cause if rule else None, note)
         return met
+
+    def _allowed_by_name(self, switch: Switch) -> str:
+        """Returns a note if a rule by DNS name could allow the packet, which is dropped without one."""
+        own = [rule for rule in switch.rules if rule.domains and self._is_for_sender(rule)] if not self.packet.domain else []
+        if not own or any(port.reaches(self.packet.dst) and not self._is_on_a_wire(port) for port in self.network.router_ports.values()):
+            return ""
+        for rule in own:
+            named = replace(self.packet, domain=rule.domains[0][1])
+            with suppress(Unreadable):
+                met = _matching_rules(self.network, switch, named, FROM, after_balancing=True, chassis=self._chassis)
+                if not met or met[-1].action not in ("drop", "reject"):
+                    return f"unless the Pod has looked up the address by a DNS name that {rule.cause.author} allows"
+        return ""
+
+    def _is_for_sender(self, rule: Rule) -> bool:
+        match = for_name(rule.match, rule.domains, rule.domains[0][1], self.packet.dst)
+        return self._matches(match)
+
+    def _is_on_a_wire(self, router_port: RouterPort) -> bool:
+        behind = self.network.behind(router_port.name)
+        return bool(behind and self.network.switches[behind.switch].wire)
 
     def _balanced_by(self, balancers: Iterable[Balancer], place: str) -> bool:
         """Puts the backend's address into the packet; false if there is none."""

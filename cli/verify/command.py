@@ -6,6 +6,7 @@ import sys
 from collections.abc import Sequence
 from pathlib import Path
 
+from ovnloom.cli.plan import audits
 from ovnloom.cli.plan.command import read_all
 from ovnloom.cli.plan.manifests import Manifest
 from ovnloom.cli.verify import expectations, report
@@ -17,11 +18,16 @@ from ovnloom.core.base.documents import BadDocument, text
 from ovnloom.core.base.errors import ConfigError
 from ovnloom.core.config import Config
 
+RESOLVER = "192.0.2.53"  # an address for documentation
 
-def verify(wanted: Path, files: list[str], namespace: str, config: Path | None, junit: Path | None, output: str) -> bool:
+
+def verify(
+    wanted: Path, files: list[str], namespace: str, config: Path | None, junit: Path | None, output: str, *, enforce: bool = False
+) -> bool:
     """Whether all expectations in *wanted* hold. Raises ``ConfigError`` with all that is wrong in the files.
 
     If *wanted* is ``-``, standard input has the expectations, and behind a line ``---`` the manifests of ``-f -``.
+    With *enforce*, audited policies count as enforced.
     """
     if not files:
         raise ConfigError(["-f: which manifests? Name a file or a folder, or - for standard input"])
@@ -30,15 +36,17 @@ def verify(wanted: Path, files: list[str], namespace: str, config: Path | None, 
         wanted = Path("standard input")
         content, _, stdin = sys.stdin.buffer.read().partition(b"\n---\n")
     manifests, problems = read_all(files, stdin)
+    if enforce:
+        manifests = audits.enforced(manifests)
     faults: list[str] = []  # of the expectations
     asked = _expectations(wanted, content, faults)
-    cluster = _cluster(manifests, asked, configuration.load(config), namespace)
+    cluster = _cluster(manifests, asked, _configuration(config), namespace)
     verifier = Verifier(cluster, asked)
     if not problems:  # else a missing pod may be in a file that could not be read
         faults += verifier.strangers()
     if problems := [*_in_file(wanted, faults), *problems, *cluster.problems]:
         raise ConfigError(problems)
-    for note in cluster.notes:
+    for note in (*cluster.notes, *audits.notes(manifests)):
         print(f"note: {note}", file=sys.stderr)
     results = verifier.results(faults)
     if faults:
@@ -50,6 +58,17 @@ def verify(wanted: Path, files: list[str], namespace: str, config: Path | None, 
             raise ConfigError([f"--junit {junit}: {error.strerror}"]) from error
     print(report.as_json(results) if output == "json" else "\n".join(report.text(results)))
     return all(result.holds for result in results)
+
+
+def _configuration(file: Path | None) -> Config:
+    """Returns the configuration with a resolver that needs no Service. Without a *file*, rules by DNS name are on."""
+    config = configuration.load(file)
+    sections = config.sections()
+    fqdn = sections.get("acl", {}).get("fqdn", {"enabled": file is None})
+    if "acl" not in sections or not isinstance(fqdn, dict):
+        return config
+    sections["acl"] = {**sections["acl"], "fqdn": {**fqdn, "resolvers": [RESOLVER]}}
+    return config.model_copy(update={"plugins": tuple({name: section} for name, section in sections.items())})
 
 
 def _expectations(file: Path, content: bytes | None, faults: list[str]) -> list[Expectation]:

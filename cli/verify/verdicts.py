@@ -17,7 +17,7 @@ from ovnloom.cli.trace.network import Cause
 from ovnloom.cli.trace.question import Resolver
 from ovnloom.cli.trace.walk import Verdict
 from ovnloom.cli.verify.cluster import NODES, Cluster
-from ovnloom.cli.verify.expectations import PROTOCOLS, Anybody, Expectation, Labelled, Named, Party, Target
+from ovnloom.cli.verify.expectations import PROTOCOLS, Anybody, Domain, Expectation, Labelled, Named, Party, Target
 from ovnloom.core.base import net
 from ovnloom.core.base.errors import Invalid
 from ovnloom.core.base.net import Address, Network
@@ -28,6 +28,7 @@ _WORD = re.compile(r"[0-9a-fA-F.:]*[.:][0-9a-fA-F.:]*(?:/[0-9]+)?")  # what may 
 _NUMBER = re.compile(r"(?<![\w.:/$@-])\d{1,5}(?![\w.:/-])")
 LOCAL = ("127.0.0.0/8", "169.254.0.0/16")  # never anybody's outside of a node
 MAX_PACKETS = 50_000  # packets of one expectation: some seconds
+_OF_DOMAINS = (net.address("203.0.113.254"), net.address("2001:db8:ffff::fe"))  # stand for the addresses of any DNS name
 _FIRST = {4: net.address("1.0.0.1"), 6: net.address("2000::1")}  # below them nothing is anybody's address
 
 
@@ -97,7 +98,7 @@ class Verifier:
         rules = (step for step in reversed(steps) if outcome.verdict.passes and step.cause and step.cause.table == "ACL")
         step = next((step for step in steps if not step.verdict.passes), None) or next(rules, None)
         port = f":{asked.port}/{asked.protocol}" if asked.port else " (ping)"
-        question = f"{self._name(asked.source)} -> {self._name(asked.target)}{port}"
+        question = f"{self._name(asked.source)} -> {asked.domain or self._name(asked.target)}{port}"
         return Packet(question, outcome.verdict, step.cause if step else None, step.note if step else outcome.reason)
 
     def _name(self, end: End) -> str:
@@ -107,6 +108,7 @@ class Verifier:
 
     def _questions(self, expectation: Expectation) -> Iterator[TraceRequest]:
         target = expectation.target
+        domain = target.party.name if isinstance(target.party, Domain) else ""
         sources = list(self._ends(expectation.source, expectation))
         for end, port, named in self._targets(target):
             for source in sources:
@@ -117,7 +119,7 @@ class Verifier:
                 if isinstance(end, AddressEnd) and end.address.version not in self._versions(source):
                     continue
                 for protocol, number in self._ports(end, port, named):
-                    yield TraceRequest(source, end, protocol, number, 0)
+                    yield TraceRequest(source, end, protocol, number, 0, domain)
 
     def _versions(self, end: End) -> set[int]:
         assert isinstance(end, PodEnd)
@@ -136,7 +138,7 @@ class Verifier:
         for end in self._ends(target.party, None):
             yield end, target.port, target.protocol or "tcp"
 
-    def _ends(self, party: Party, expectation: Expectation | None) -> Iterator[End]:
+    def _ends(self, party: Party | Domain, expectation: Expectation | None) -> Iterator[End]:
         match party:
             case Named(namespace, name):
                 pods = self._cluster.workloads.get((namespace, name))
@@ -147,6 +149,8 @@ class Verifier:
                 yield from (PodEnd(namespace, pod) for pod in pods)
             case Labelled(namespace, labels):
                 yield PodEnd(namespace, self._cluster.labelled[namespace, labels])
+            case Domain():
+                yield from map(AddressEnd, _OF_DOMAINS)
             case Network():
                 yield from (AddressEnd(address) for address in self._addresses if party.contains(address))
                 yield AddressEnd(Address(party.version, party.first))

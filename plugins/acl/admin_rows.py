@@ -118,8 +118,9 @@ def _members(
             name = _domain_set(type(policy), policy.metadata.name, resolver)
             matches.add_set(members, name)
             yield _resolver(policy, resolver, domain)
+            ids = {"domain": domain.lower().removesuffix(".")}  # for traces
             for _, suffix, _ in matches.FAMILIES:  # what a name no longer is must not stay after a restart
-                yield Row("Address_Set", {"name": name + suffix}, pods_only=True)
+                yield Row("Address_Set", {"name": name + suffix, "external_ids": ids}, pods_only=True)
 
 
 def _resolver_name(policy: AdminPolicy, domain: str) -> str:

@@ -9,7 +9,7 @@ from typing import Any
 import msgspec
 
 from ovnloom.sdk import Invalid, Kind, Object, net, shown
-from ovnloom.sdk.names import ANNOTATION, DEFAULT_PROVIDER, group
+from ovnloom.sdk.names import ANNOTATION, DEFAULT_PROVIDER, EGRESS_DOMAINS, group
 from ovnloom.sdk.selectors import check
 
 
@@ -175,7 +175,6 @@ LOG_ACTIONS = ANNOTATION + "log_acl_actions"
 LOG_RATE = ANNOTATION + "acl_log_meter_rate"
 ENFORCEMENT = ANNOTATION + "network_policy_enforcement"
 FOR = ANNOTATION + "network_policy_for"
-EGRESS_DOMAINS = "ovnloom.io/egress-domains"
 
 TYPES = ["Ingress", "Egress"]
 LAST_PORT = 65535

@@ -30,7 +30,7 @@ _NODE_CLAIM = "authentication.kubernetes.io/node-name"
 
 
 class Query(msgspec.Struct, forbid_unknown_fields=True):
-    """*pod* is a Pod, workload or Service. *since* is in seconds. *timeout* is kubectl's."""
+    """*pod* is a Pod, workload or Service. *since* is in seconds. *timeout* is kubectl's. *audit* and *addresses* are for suggestions."""
 
     namespace: str = ""
     pod: str = ""
@@ -41,6 +41,8 @@ class Query(msgspec.Struct, forbid_unknown_fields=True):
     local: bool = True
     watch: bool = False
     timeout: str = ""
+    audit: bool = False
+    addresses: bool = False
 
     def select(self, flows: Iterable[Flow], rights: Rights, *, any_age: bool = False) -> Iterator[Flow]:
         oldest = 0 if any_age else time.time() - self.since
@@ -122,9 +124,14 @@ class FlowsApi:
         kept = heapq.nlargest(
             MAX_QUESTIONS, flows, key=lambda flow: (not first.isdisjoint((flow.source.namespace, flow.destination.namespace)), flow.time)
         )
-        connections = [{"name": name, "question": question} for name, question in {pair for flow in kept for pair in self._questions(flow)}]
+        connections = {}
+        for flow in kept:
+            domain = {"domain": flow.destination.domain} if flow.destination.domain else {}
+            for name, question in self._questions(flow):
+                connections[name, question] = {"name": name, "question": question, **domain}
         head = {"apiVersion": f"{GROUP}/v1", "kind": "SeenConnections", "metadata": {"name": "flows"}}
-        return json_response({**head, "connections": connections, "omitted": len(flows) - len(kept), "warnings": self._gaps(rights)})
+        seen = {"connections": list(connections.values()), "omitted": len(flows) - len(kept), "warnings": self._gaps(rights)}
+        return json_response({**head, **seen})
 
     async def suggestions(self, request: web.Request) -> web.Response:
         query, rights = await self._asked(request)
@@ -132,7 +139,8 @@ class FlowsApi:
             raise Refused("namespace: say which one the policies are for")
         if not (flows := list(query.select(self._collector.connections, rights))):
             raise Refused(f"no connection of Namespace {query.namespace} was seen; let its workloads run for a while", 404)
-        suggestion = suggest(query.namespace, flows, self._collector.naming.labels_in, self._join_blocks())
+        labels_in = self._collector.naming.labels_in
+        suggestion = suggest(query.namespace, flows, labels_in, self._join_blocks(), audit=query.audit, addresses=query.addresses)
         suggestion.warnings += self._gaps(rights)
         return json_response(suggestion)
 

@@ -71,7 +71,7 @@ class Endpoint(msgspec.Struct, frozen=True, omit_defaults=True, gc=False):
 class Rule(msgspec.Struct, frozen=True, omit_defaults=True, gc=False):
     """The object whose row decided. *field* is where it has the rule; *isolation*: it selects the Pod, and no rule allows the flow.
 
-    *audited*: it would drop the flow if the audited policies were enforced. *domain* is its entry in ``ovnloom.io/egress-domains``.
+    *audited*: it would drop the flow if the audited policies were enforced. *domain* is the name or wildcard that it is for.
     """
 
     kind: str

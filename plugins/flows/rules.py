@@ -25,7 +25,6 @@ _KINDS = {  # by the key in external_ids of a port group that names its object
     "sg": "SecurityGroup",
 }
 _RULE = re.compile(r"\w+/[^/]+/(\w+)/(?:IPv\d/)?(\d+)")  # the name of an ACL: np/web.shop/ingress/IPv4/0
-_DOMAIN = re.compile(r"np/[^/]+/egress/dns/(.+)")
 _EXEMPTION = re.compile(r"\^internal_ips|flags\.loopback")  # ACLs of Subnets that nobody wrote
 
 
@@ -37,13 +36,14 @@ class Rules:
         self.datapaths: dict[int, str] = {}
         self._hints: dict[int, str] = {}  # by cookie, how the UUID of the northbound row begins
         self._rows: dict[str, Mapping[str, Any]] = {}  # by hint
+        self._labelled: dict[int, Mapping[str, Any]] = {}  # rules by DNS name: OVN overwrites their cookie with their label
         self._groups: dict[str, Mapping[str, str]] = {}
         self._known: dict[tuple[int, int], Rule | None] = {}
         self.problems = {database: f"{database} is not read yet" for database in ("OVN_Northbound", "OVN_Southbound")}
 
     async def run(self) -> None:
         northbound = {
-            "ACL": ["name", "direction", "action", "match", "external_ids"],
+            "ACL": ["name", "direction", "action", "match", "label", "external_ids"],
             "Logical_Router_Policy": ["action", "match", "external_ids"],
             "Port_Group": ["name", "external_ids"],
         }
@@ -54,7 +54,8 @@ class Rules:
         )
 
     def find(self, cookie: int, datapath: int) -> Rule | None:
-        if (cookie, datapath) not in self._known and (row := self._rows.get(self._hints.get(cookie, ""))):
+        row = self._rows.get(self._hints.get(cookie, "")) or self._labelled.get(cookie)
+        if row and (cookie, datapath) not in self._known:
             self._known[cookie, datapath] = self._rule(row, self.datapaths.get(datapath, ""))
         return self._known.get((cookie, datapath))
 
@@ -74,6 +75,7 @@ class Rules:
         self._known.clear()
         if "ACL" in tables:
             self._rows = {uuid[:8]: row for table in ("ACL", "Logical_Router_Policy") for uuid, row in tables[table].items()}
+            self._labelled = {row["label"]: row for row in tables["ACL"].values() if row["label"] and "domain" in row["external_ids"]}
             self._groups = {row["name"]: row["external_ids"] for row in tables["Port_Group"].values()}
         else:
             self._hints = {int(uuid[:8], 16): row["external_ids"].get("stage-hint", "") for uuid, row in tables["Logical_Flow"].items()}
@@ -96,13 +98,11 @@ class Rules:
         group = {} if "subnet" in ids else self._groups.get(ids.get("parent", ""), {})
         for key in group.keys() & _KINDS:
             namespace, _, name = group[key].rpartition("/")
-            label = ids.get("rule") or row["name"] or ""
-            if domain := _DOMAIN.fullmatch(label):
-                return Rule(_KINDS[key], direction, action, namespace, name, match=match, domain=domain[1])
-            place = _RULE.fullmatch(label)
+            place = _RULE.fullmatch(ids.get("rule") or row["name"] or "")
             isolation = action == "drop" and not place
             field = f"spec.{place[1]}[{place[2]}]" if place else ""
-            return Rule(_KINDS[key], direction, action, namespace, "" if isolation and key == "sg" else name, field, isolation, match)
+            name = "" if isolation and key == "sg" else name
+            return Rule(_KINDS[key], direction, action, namespace, name, field, isolation, match, domain=ids.get("domain", ""))
         row_name = row.get("name") or ""
         if plugin:  # by the name of its row, a plugin can say which of its objects this is
             return Rule("Plugin", direction, action, name=plugin, field=row_name if plugin != "acl" else "", match=match)

@@ -11,13 +11,18 @@ from typing import Any, NamedTuple
 
 import msgspec
 import yaml
+from msgspec.structs import replace
 
+from ovnloom.plugins.flows.history import MAX_ADDRESSES
 from ovnloom.plugins.flows.model import Endpoint, Flow
 from ovnloom.sdk import net
-from ovnloom.sdk.names import LONGEST_NAME, truncate_with_hash
+from ovnloom.sdk.names import AUDIT, EGRESS_DOMAINS, LONGEST_NAME, truncate_with_hash
 
 MANY_ADDRESSES = 20
 DNS = 53
+NEEDS_FQDN = (
+    f"the names in {EGRESS_DOMAINS} are allowed only with the setting `fqdn.enabled` of the plugin acl; without it, add --addresses"
+)
 # Labels that differ between the Pods of a workload, or change with its next rollout or run.
 _VOLATILE = re.compile(
     r"(.*/)?(pod-template-(hash|generation)|.*-(revision|template)-hash|controller-uid|job-name|job-completion-index|pod-(name|index)"
@@ -35,11 +40,12 @@ class Suggestion(msgspec.Struct):
 
 
 class _Peer(NamedTuple):
-    """An *address* or a block, or Pods. Without *labels* all of the Namespace, and without that all of the cluster."""
+    """An *address* or a block, a *domain*, or Pods. Without *labels* all of the Namespace, and without that all of the cluster."""
 
     namespace: str = ""
     labels: Labels = ()
     address: str = ""
+    domain: str = ""
 
     def manifest(self, home: str) -> dict[str, Any]:
         if self.address:
@@ -56,15 +62,16 @@ class _Peer(NamedTuple):
         """As expectations name it; empty if they cannot."""
         if "/" in self.address:  # they would try addresses of ``join`` that no node has
             return ""
-        return self.address or (f"{self.namespace}/{','.join(map('='.join, self.labels))}" if self.labels else "")
+        return self.domain or self.address or (f"{self.namespace}/{','.join(map('='.join, self.labels))}" if self.labels else "")
 
     def covers(self, other: _Peer) -> bool:
         return self.namespace == other.namespace and set(self.labels) <= set(other.labels)
 
 
 class _Draft:
-    def __init__(self, namespace: str, labels_in: LabelsIn, join: Sequence[str]) -> None:
+    def __init__(self, namespace: str, labels_in: LabelsIn, join: Sequence[str], *, audit: bool) -> None:
         self._join = join
+        self._annotations = {AUDIT: "true"} if audit else {}
         self.namespace, self._labels_in, self.warnings = namespace, labels_in, set[str]()
         self.selectors = cache(self._selectors)
         self.rules: dict[tuple[str, str], dict[_Peer, set[Socket]]] = defaultdict(lambda: defaultdict(set))  # by workload and direction
@@ -93,6 +100,9 @@ class _Draft:
         return _Peer(address=endpoint.address)
 
     def peer(self, endpoint: Endpoint) -> _Peer | None:
+        if endpoint.domain:
+            self.warnings.add(NEEDS_FQDN)
+            return _Peer(domain=endpoint.domain)
         if endpoint.kind != "Pod":
             return _Peer(address=endpoint.address)
         if not endpoint.name:
@@ -121,13 +131,18 @@ class _Draft:
         """The one that denies comes last, so that nothing that was seen is cut while they are applied."""
         for workload, own in sorted(self.selectors(self.namespace).items()):
             if rules := {direction: list(self._rules(workload, direction)) for name, direction in self.rules if name == workload}:
-                yield self._policy(truncate_with_hash(f"allow-{workload}", LONGEST_NAME), own, dict(sorted(rules.items(), reverse=True)))
+                name = truncate_with_hash(f"allow-{workload}", LONGEST_NAME)
+                yield self._policy(name, own, dict(sorted(rules.items(), reverse=True)), list(self._domain_entries(workload)))
             else:
                 self.warnings.add(f"{self.namespace}/{workload} was in no connection, so it is isolated")
-        yield self._policy("deny-the-rest", _Peer(self.namespace), {})
+        yield self._policy("deny-the-rest", _Peer(self.namespace), {}, [])
 
-    def _policy(self, name: str, own: _Peer, rules: Mapping[str, object]) -> dict[str, Any]:
-        metadata, spec = {"name": name, "namespace": self.namespace}, {"policyTypes": ["Ingress", "Egress"], **rules}
+    def _policy(self, name: str, own: _Peer, rules: Mapping[str, object], domains: Sequence[str]) -> dict[str, Any]:
+        metadata: dict[str, Any] = {"name": name, "namespace": self.namespace}
+        annotations = self._annotations | ({EGRESS_DOMAINS: ", ".join(domains)} if domains else {})
+        if annotations:
+            metadata["annotations"] = annotations
+        spec = {"policyTypes": ["Ingress", "Egress"], **rules}
         return {
             "apiVersion": "networking.k8s.io/v1",
             "kind": "NetworkPolicy",
@@ -135,10 +150,16 @@ class _Draft:
             "spec": own.manifest(self.namespace) | spec,
         }
 
+    def _domain_entries(self, workload: str) -> Iterator[str]:
+        for peer, sockets in sorted(self.rules.get((workload, "egress"), {}).items()):
+            for protocol, port in sorted(sockets) if peer.domain else ():
+                yield f"{peer.domain}:{port}" if protocol == "tcp" else f"{peer.domain}:{port}/{protocol}"
+
     def _rules(self, workload: str, direction: str) -> Iterator[dict[str, Any]]:
         by_ports = defaultdict(list)
         for peer, ports in sorted(self.rules[workload, direction].items()):
-            by_ports[tuple(sorted(ports))].append(peer)
+            if not peer.domain:
+                by_ports[tuple(sorted(ports))].append(peer)
         for sockets, peers in by_ports.items():
             if (addresses := sum(bool(peer.address) for peer in peers)) > MANY_ADDRESSES:
                 self.warnings.add(f"{self.namespace}/{workload}: an {direction} rule lists {addresses} addresses; you may want a block")
@@ -191,12 +212,29 @@ def _sockets(flow: Flow) -> set[Socket]:
     return {(flow.protocol, flow.port)}
 
 
-def suggest(namespace: str, flows: Iterable[Flow], labels_in: LabelsIn, join: Sequence[str] = ()) -> Suggestion:
+def _by_address(flows: Iterable[Flow], warnings: set[str]) -> Iterator[Flow]:
+    """Yields *flows*, with one for each address in place of a flow to a domain."""
+    for flow in flows:
+        if not flow.destination.domain:
+            yield flow
+            continue
+        if flow.addresses:
+            count = f"at least {MAX_ADDRESSES}" if len(flow.addresses) == MAX_ADDRESSES else len(flow.addresses)
+            warnings.add(f"{flow.destination} had {count} addresses, and may get others that the policies do not allow")
+        for address in flow.addresses or (flow.destination.address,):
+            yield replace(flow, destination=Endpoint("Address", address))
+
+
+def suggest(
+    namespace: str, flows: Iterable[Flow], labels_in: LabelsIn, join: Sequence[str] = (), *, audit: bool = False, addresses: bool = False
+) -> Suggestion:
     """*labels_in* returns workload and labels of each Pod of a Namespace. *join* has the blocks of the nodes' Subnet.
 
     A Pod's own node needs no rule. It gets one all the same, because the Pod may move to another.
+    With *audit* the policies are audited. With *addresses* they name no domains.
     """
-    draft, flows = _Draft(namespace, labels_in, join), list(flows)
+    draft = _Draft(namespace, labels_in, join, audit=audit)
+    flows = list(_by_address(flows, draft.warnings) if addresses else flows)
     decided = {(flow.source.group, flow.destination.group, flow.protocol, flow.port) for flow in flows if flow.verdict != "sent"}
     for flow in flows:
         unconfirmed = (flow.source.group, flow.destination.group, flow.protocol, flow.port) not in decided

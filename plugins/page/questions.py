@@ -26,9 +26,10 @@ MAX_ROWS = 200
 MAX_MANIFEST = 1_000_000  # bytes, without the connections that the browser appends
 
 
-class _Connection(msgspec.Struct):
+class _Connection(msgspec.Struct, omit_defaults=True):
     name: str
     question: str
+    domain: str = ""
 
 
 class _SeenConnections(msgspec.Struct, rename="camel"):

@@ -155,6 +155,7 @@ PORT_ZONE = "reg13"  # in the lower half, the conntrack zone of the port. Ports 
 INPORT = "reg14"
 OUTPORT = "reg15"
 OBSERVATION_POINT = "reg3"  # from the evaluation of an ACL on; OVN uses it only for samples of its own
+DOMAIN_RULE = OBSERVATION_POINT  # ours, before that: the id of the rule by DNS name that knows the destination
 SCRATCH = "reg9"  # in use, so save it on the stack
 SESSION_BITS = "reg9"  # around load balancing; see below
 REMEMBERED_ADDRESS = {4: "reg4", 6: "xxreg1"}  # the backend that the table lb_affinity has found, by IP version

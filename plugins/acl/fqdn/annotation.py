@@ -6,8 +6,9 @@ import re
 from collections.abc import Iterator
 from typing import NamedTuple
 
-from ovnloom.plugins.acl.model import EGRESS_DOMAINS, NETWORK_POLICIES, NetworkPolicy, Port
+from ovnloom.plugins.acl.model import NETWORK_POLICIES, NetworkPolicy, Port
 from ovnloom.sdk import View, net, older_first, shown
+from ovnloom.sdk.names import EGRESS_DOMAINS
 
 _LABEL = r"[a-z0-9_]([-a-z0-9_]{0,61}[a-z0-9])?"
 _DOMAIN = re.compile(rf"(\*\.)?({_LABEL}\.)*{_LABEL}", re.ASCII)

@@ -16,9 +16,10 @@ from ovnloom.plugins.acl.admin import ACTIONS, AdminPolicy
 from ovnloom.plugins.acl.audit import is_audited
 from ovnloom.plugins.acl.fqdn.annotation import allowed_domains, normalized
 from ovnloom.plugins.acl.fqdn.model import QUERY_LABEL, RULE_SETS, DomainRule, PortRange, RuleSetSpec
-from ovnloom.plugins.acl.model import EGRESS_DOMAINS, LOG_ACTIONS, NetworkPolicy, Port, words
+from ovnloom.plugins.acl.model import LOG_ACTIONS, NetworkPolicy, Port, words
 from ovnloom.plugins.acl.settings import FqdnConfig
 from ovnloom.sdk import SERVICES, Contribution, Key, ManagedObject, Row, RowKey, Value, View, dns, net, reserve_priority
+from ovnloom.sdk.names import EGRESS_DOMAINS
 from ovnloom.sdk.pipeline.releases import OBSERVATION_POINT
 
 QUERIES_PRIORITY = reserve_priority("ACL", 13, "labels DNS queries of Pods with rules by DNS name; no verdict")
@@ -136,7 +137,9 @@ def _acl(group: str, rule_id: int, rule: _Rule, view: View) -> Row:
     match = f"inport == @{group} && ip && {marked}"
     if ports := matches.ports(rule.ports, view, ""):
         match += f" && ({ports['ip4']})"  # without named ports, both families are alike
-    return rows.acl(group, _EGRESS, rule.tier, rule.priority, match, rule.action, rule.name, columns)
+    acl = rows.acl(group, _EGRESS, rule.tier, rule.priority, match, rule.action, rule.name, columns)
+    ids = {"parent": group, "rule": rule.name, "domain": rule.domain}  # for flows and traces
+    return msgspec.structs.replace(acl, columns={**acl.columns, "external_ids": ids})
 
 
 def _query_label(group: str) -> Row:

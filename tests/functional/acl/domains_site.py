@@ -13,11 +13,11 @@ import msgspec
 
 from ovnloom.core.base.wait import Signal
 from ovnloom.plugins.acl.fqdn.service import FqdnService, Limits, kinds
-from ovnloom.plugins.acl.model import EGRESS_DOMAINS
 from ovnloom.plugins.acl.plugin import AclPlugin
 from ovnloom.plugins.acl.settings import AclConfig, FqdnConfig
 from ovnloom.sdk import ClusterConfig, Object
 from ovnloom.sdk.kubernetes import Caches
+from ovnloom.sdk.names import EGRESS_DOMAINS
 from ovnloom.sdk.testing import pod
 from tests.agent.conftest import Bed
 from tests.agent.node import sh

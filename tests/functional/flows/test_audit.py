@@ -15,7 +15,8 @@ from ovnloom.plugins.acl.model import ENABLE_LOG, LOG_ACTIONS, NETWORK_POLICIES
 from ovnloom.sdk.names import AUDIT
 from ovnloom.sdk.pipeline.releases import AUDIT_TABLES
 from tests.agent.conftest import Bed, a_node, bed
-from tests.functional.flows.test_sampling import PATIENCE, UDP, Observed, eventually, observed
+from tests.functional.acl.domains_site import HTTP, domains_site, policy
+from tests.functional.flows.test_sampling import PATIENCE, RATE, UDP, Observed, eventually, observed
 from tests.functional.gateway.live import NODE, OUTSIDE, PORT
 from tests.functional.nat.test_ways import answer_to
 from tests.plugins.acl.words import admin_policy, network_policy
@@ -180,3 +181,32 @@ async def test_outside_addresses_have_the_names_that_their_pod_looked_up(bed: Be
         dropped = "dropped d/web -> api.example.com (198.51.100.1) 80/udp NetworkPolicy d/out: no egress rule allows it"
         await seen.expect("web", "198.51.100.1", 80, dropped)
         assert not seen.collector.lost
+
+
+async def test_rules_by_name_are_audited_and_named(bed: Bed) -> None:
+    async with domains_site(bed) as site, asyncio.TaskGroup() as tasks:
+        seen = Observed(site.site, tasks, RATE)
+        await site.start_service()
+        await seen.apply()
+
+        async def expect(name: str, port: int, line: str) -> None:
+            """Looks *name* up again until the agent, which may still be starting, has heard the answer."""
+            async with asyncio.timeout(PATIENCE):
+                while not any(flow.destination.domain == name for flow in seen.collector.flows):
+                    await site.reaches("web", name)
+                    await seen.collector.changes.after(seen.collector.changes.count, 1.0)
+            address = (await site.resolve("web", name))[-1]
+            await seen.expect("web", address, port, line.format(f"d/web -> {name} ({address}) {port}/tcp"), socket.SOCK_STREAM)
+
+        would_drop = "audited {} would be dropped by NetworkPolicy d/out: no egress rule allows it"
+        await site.apply(policy("*.shop.test:443", **AUDITED))
+        await expect("a.shop.test", 443, "allowed {}")
+        await expect("a.shop.test", HTTP, would_drop)
+        await expect("a.other.test", 443, would_drop)
+        assert await site.reaches("web", "a.other.test")
+
+        await site.apply(policy("*.shop.test:443", **{AUDIT: "false"}))
+        await expect("b.shop.test", 443, "allowed {} NetworkPolicy d/out *.shop.test")
+        await expect("b.other.test", 443, "dropped {} NetworkPolicy d/out: no egress rule allows it")
+        for task in seen.tasks:
+            task.cancel()

@@ -15,6 +15,6 @@ def test_the_row_of_a_plugin_names_its_object() -> None:
 def test_a_rule_for_a_domain_is_named_by_it() -> None:
     rules = Rules("", "", None)
     rules._groups = {"web.shop": {"np": "shop/web"}}
-    ids = {"ovnloom": "acl/1", "parent": "web.shop"}
+    ids = {"ovnloom": "acl/1", "parent": "web.shop", "domain": "*.example.com"}
     row = {"name": "np/web.shop/egress/dns/*.example.com", "direction": "from-lport", "action": "allow", "match": "ip", "external_ids": ids}
     assert rule_name(msgspec.to_builtins(rules._rule(row, "ovn-default"))) == "NetworkPolicy shop/web *.example.com"

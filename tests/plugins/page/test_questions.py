@@ -26,7 +26,12 @@ async def test_the_server_limits_a_manifest_but_not_the_connections_behind_it(ma
 def test_nothing_large_passes_as_connections() -> None:
     """The parser of YAML needs a hundred times the size of a list of numbers."""
     head = {"apiVersion": "flows.ovnloom.io/v1", "kind": "SeenConnections", "metadata": {"name": "flows"}}
-    seen = head | {"connections": [{"name": "a -> b", "question": "pod/shop/a pod/shop/b:80 tcp 4"}], "omitted": 1, "warnings": ["late"]}
+    seen: dict[str, Any] = head | {
+        "connections": [{"name": "a -> b", "question": "pod/shop/a pod/shop/b:80 tcp 4"}],
+        "omitted": 1,
+        "warnings": ["late"],
+    }
+    seen["connections"] = [*seen["connections"], {"name": "a -> c", "question": "pod/shop/a 192.0.2.9:80 tcp 4", "domain": "example.com"}]
     passed = _within_limits(f"kind: Pod\n---\n{json.dumps(seen | {'filler': [0] * MAX_MANIFEST})}".encode())
     assert json.loads(passed.removeprefix(b"kind: Pod\n---\n")) == seen
     with pytest.raises(Refused, match="larger than 1 MB"):
