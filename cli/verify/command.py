@@ -18,7 +18,7 @@ from ovnloom.core.base.documents import BadDocument, text
 from ovnloom.core.base.errors import ConfigError
 from ovnloom.core.config import Config
 
-RESOLVER = "192.0.2.53"  # an address for documentation
+RESOLVER = "169.254.0.53"  # link-local, so it is not tested as somebody outside
 
 
 def verify(

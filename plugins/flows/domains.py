@@ -9,7 +9,7 @@ from typing import NamedTuple
 from ovnloom.plugins.flows.samples import DnsReply, PodPort, is_domain
 from ovnloom.sdk.dns import read_answer
 
-MAX_OF_PORT = 2_000  # addresses
+MAX_OF_PORT = 2_048  # addresses
 MAX_OF_NODE = 20_000
 IDLE = 3600.0  # seconds after which a port is the first to make room
 RECORDS_A_SECOND = 250  # that are read for each group of ports
