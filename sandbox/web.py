@@ -10,7 +10,8 @@ from ovnloom.sandbox.paths import CHECKOUT, Cache, key_of
 
 SOURCES, STATIC = CHECKOUT / "plugins/page/web", CHECKOUT / "plugins/page/static"
 PROGRAMS = {"npm": "npm"}
-BUNDLED = ("preact", "@dagrejs/dagre", "@dagrejs/graphlib")
+D3 = ("color", "dispatch", "drag", "ease", "interpolate", "selection", "timer", "transition", "zoom")
+BUNDLED = ("preact", "@dagrejs/dagre", "@dagrejs/graphlib", *(f"d3-{name}" for name in D3))
 
 
 def packages(cache: Cache) -> Path:

@@ -75,7 +75,7 @@ def opened(*ko: str, pictures: Path | None = None) -> Iterator[Tab]:
         proxy = stack.enter_context(subprocess.Popen([*ko, "page", "--port=0", "--no-open"], stdout=subprocess.PIPE, text=True))
         stack.callback(proxy.terminate)
         browser = stack.enter_context(sync_playwright()).chromium.launch(executable_path=shutil.which("chromium"), args=ONLY_LOOPBACK)
-        page = browser.new_page(viewport={"width": 1440, "height": 860})
+        page = browser.new_page(viewport={"width": 1440, "height": 900}, has_touch=True)
         page.set_default_timeout(PATIENCE_MS)
         address = proxy.stdout.readline().strip() if proxy.stdout else ""
         assert address, "kubectl ko page has ended"

@@ -94,6 +94,8 @@ def _problem(cluster: Cluster, obj: Object) -> str:
         case Node():
             bad = {("Ready", "False"), ("Ready", "Unknown"), ("NetworkUnavailable", "True")}
             return next((one.message or "not ready" for one in obj.status.conditions if (one.type, one.status) in bad), "")
+        case Service() if obj.spec.type == "LoadBalancer" and not obj.status.load_balancer.ingress:
+            return "no external address"
         case Service() if obj.spec.cluster_ip not in ("", "None") and not cluster.has_endpoints(obj):
             return "no ready endpoints"
         case Resource():

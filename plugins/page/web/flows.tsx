@@ -3,8 +3,9 @@ import { useEffect, useRef } from "preact/hooks";
 import { type Answer, type Query, href, url, useAnswer } from "./api";
 import { Facts, Form, Link, Notice, Pending, Select, Table, Title, fullName } from "./parts";
 
-export type Endpoint = { kind: string; address: string; namespace?: string; name?: string; workload?: string };
-type Rule = { kind: string; direction: string; action: string; namespace?: string; name?: string; field?: string; isolation?: boolean; match?: string };
+export type Endpoint = { kind: string; address: string; namespace?: string; name?: string; workload?: string; domain?: string };
+type Rule = { kind: string; direction: string; action: string; namespace?: string; name?: string; field?: string; isolation?: boolean; match?: string; domain?: string };
+export type Verdict = keyof typeof VERDICTS;
 export type Flow = {
   time: number;
   count: number;
@@ -12,17 +13,24 @@ export type Flow = {
   destination: Endpoint;
   protocol: string;
   port: number;
-  verdict: "allowed" | "dropped" | "sent";
+  verdict: Verdict;
   reason?: string;
   rules?: Rule[];
   service?: Endpoint;
   servicePort?: number;
+  addresses?: string[];
 };
 export type List<T> = { items: T[]; omitted: number; warnings: string[] };
 
 export const FLOWS_OFF = "Turn on the plugin flows to see who talks to whom. If it is on, kubectl ko status says why it is down.";
 export const PERIODS = { 900: "15 minutes", 60: "minute", 3600: "hour", 86400: "day" };
-const TONES = { allowed: "good", dropped: "bad", sent: "warn" } as const;
+export const VERDICTS = {
+  allowed: { words: "allowed", tone: "good", sign: "" },
+  dropped: { words: "dropped", tone: "bad", sign: "×" },
+  audited: { words: "would be dropped", tone: "audit", sign: "!" },
+  sent: { words: "sent", tone: "warn", sign: "?" },
+} as const;
+const VERDICT_OPTIONS = { "": "any", ...Object.fromEntries(Object.entries(VERDICTS).map(([verdict, { words }]) => [verdict, words])) };
 const REASONS: Record<string, string> = {
   "policy": "A rule that has changed since then dropped it.",
   "port security": "The packet has an address that its port may not use.",
@@ -31,14 +39,32 @@ const REASONS: Record<string, string> = {
   "invalid connection state": "It belongs to no known connection. Request and reply may take different paths.",
 };
 
-const nameOf = (end: Endpoint) => fullName(end) || end.address;
+export const isDenied = ({ verdict }: { verdict?: Verdict }) => verdict === "dropped" || verdict === "audited";
+const urgency = ({ verdict }: { verdict: Verdict }) => ["audited", "dropped"].indexOf(verdict);
+/** Drops first, then what would be dropped. */
+export const byVerdict = (a: { verdict: Verdict }, b: { verdict: Verdict }) => urgency(b) - urgency(a);
+
+/** With its unit. Each dropped packet counts, so one attempt to connect is often several. */
+export function countOf({ verdict, count }: { verdict: Verdict; count: number }, notation: "standard" | "compact" = "standard"): string {
+  const unit = verdict === "dropped" ? "packet" : "connection";
+  return `${count.toLocaleString("en", { notation })} ${unit}${count === 1 ? "" : "s"}`;
+}
+
+const nameOf = (end: Endpoint) => fullName(end) || end.domain || end.address;
 const viewOf = (object: Endpoint | Rule) =>
   object.name && /^(Pod|Service|Node|NetworkPolicy|Subnet|Vpc)$/.test(object.kind) ? `${object.kind.toLowerCase()}/${fullName(object)}` : undefined;
 export const portOf = (flow: Flow) => (flow.port ? `${flow.port}/${flow.protocol}` : flow.protocol);
 const timeOf = (flow: Flow) => new Date(1000 * flow.time).toLocaleTimeString([], { hourCycle: "h23" });
-const deciding = (flow: Flow) => flow.rules?.filter((rule) => (rule.action === "allow") !== (flow.verdict === "dropped")) ?? [];
+const deciding = (flow: Flow) => flow.rules?.filter((rule) => (rule.action === "allow") !== isDenied(flow)) ?? [];
 export const causeOf = (flow: Flow) => deciding(flow).map((rule) => `${rule.kind} ${fullName(rule)}`).join(", ") || flow.reason;
-const keyOf = (flow: Flow) => [nameOf(flow.source), nameOf(flow.destination), flow.destination.address, portOf(flow), flow.reason ?? flow.verdict].join(" ");
+const keyOf = (flow: Flow) => [nameOf(flow.source), nameOf(flow.destination), flow.destination.domain ?? flow.destination.address, portOf(flow), flow.verdict, isDenied(flow) ? causeOf(flow) : ""].join(" ");
+
+function ruleText(rule: Rule, verdict: Verdict): string {
+  const end = rule.direction === "ingress" ? "destination" : "source", by = rule.domain ?? rule.field;
+  const isolation = `the ${end}, and no ${rule.direction} rule allows this connection.`, where = by ? ` by ${by}` : "";
+  if (verdict !== "audited") return rule.isolation ? `isolates ${isolation}` : `${rule.action}s it${where}.`;
+  return `is in audit mode. Once enforced, it would ${rule.isolation ? `isolate ${isolation}` : `${rule.action} it${where}.`}`;
+}
 
 export const Warnings = ({ answer }: { answer: Answer<List<unknown>> }) => (
   <>{answer.data?.warnings.map((warning) => <Notice tone="warn">Flows: {warning}.</Notice>)}</>
@@ -48,29 +74,28 @@ export const Warnings = ({ answer }: { answer: Answer<List<unknown>> }) => (
 export function FlowDetail({ flow, focus = true }: { flow: Flow; focus?: boolean }) {
   const { source, destination, service } = flow, rules = deciding(flow), heading = useRef<HTMLHeadingElement>(null);
   const [from, to] = [source, destination].map((end) => (end.kind !== "Node" && viewOf(end)) || end.address);
-  const otherwise = { allowed: "No policy restricts it.", sent: "It left its sender, but its arrival was not seen.", dropped: flow.reason };
+  const otherwise = { allowed: "No policy restricts it.", sent: "It left its sender, but its arrival was not seen.", dropped: flow.reason, audited: "It passed, but a policy in audit mode would drop it." };
+  const { words, tone } = VERDICTS[flow.verdict];
   useEffect(() => void (focus && heading.current?.focus()), []);
   return (
     <div class="stack">
       <h2 ref={heading} tabindex={-1}>
-        {source.workload ?? nameOf(source)} → {destination.workload ?? nameOf(destination)} <span class={`badge ${TONES[flow.verdict]}`}>{flow.verdict}</span>
+        {source.workload ?? nameOf(source)} → {destination.workload ?? nameOf(destination)} <span class={`badge ${tone}`}>{words}</span>
       </h2>
       {rules.map((rule) => [
-        <Notice tone={TONES[flow.verdict]}>
-          {rule.kind} <Link id={viewOf(rule)}>{fullName(rule)}</Link>{" "}
-          {rule.isolation
-            ? `isolates the ${rule.direction === "ingress" ? "destination" : "source"}, and no ${rule.direction} rule allows this connection.`
-            : `${rule.action}s it${rule.field ? ` by ${rule.field}` : ""}.`}
+        <Notice tone={tone}>
+          {rule.kind} <Link id={viewOf(rule)}>{fullName(rule)}</Link> {ruleText(rule, flow.verdict)}
         </Notice>,
         rule.match && <div><small>The rule in OVN</small><pre>{rule.action} if {rule.match}</pre></div>,
       ])}
-      {!rules.length && <Notice tone={TONES[flow.verdict]}>{REASONS[flow.reason ?? ""] ?? otherwise[flow.verdict]}</Notice>}
+      {!rules.length && <Notice tone={tone}>{REASONS[flow.reason ?? ""] ?? otherwise[flow.verdict]}</Notice>}
       <Facts facts={[
         ["From", nameOf(source), viewOf(source)],
         ["To", nameOf(destination), viewOf(destination)],
+        [flow.addresses ? "Addresses" : "Address", destination.domain ? (flow.addresses ?? [destination.address]).join(", ") : ""],
         ["Port", portOf(flow)],
         ["Service", service ? `${nameOf(service)}:${flow.servicePort}` : "", service && viewOf(service)],
-        ["Seen", `${flow.count > 1 ? `${flow.count.toLocaleString()} times, last` : "once,"} at ${timeOf(flow)}`],
+        ["Seen", `${countOf(flow)}, ${flow.count > 1 ? "last " : ""}at ${timeOf(flow)}`],
       ]} />
       {(flow.port > 0 || flow.protocol === "icmp") && (
         <p><a class="button primary" href={href("why", { from, to, protocol: flow.protocol, port: `${flow.port || ""}` })}>Trace it</a></p>
@@ -84,7 +109,7 @@ export function Flows({ query }: { query: Query }) {
   const address = url("flows", "flows", { namespace, pod, verdict, port, since, local: "false", limit: "200" });
   const answer = useAnswer<List<Flow>>(address, true);
   // By name, so that no row moves away under the pointer.
-  const flows = answer.data?.items.toSorted((a, b) => +!a.reason - +!b.reason || keyOf(a).localeCompare(keyOf(b))) ?? [];
+  const flows = answer.data?.items.toSorted((a, b) => byVerdict(a, b) || keyOf(a).localeCompare(keyOf(b))) ?? [];
   const chosen = useRef<Flow | undefined>(undefined);
   chosen.current = [...flows, chosen.current].find((flow) => flow && keyOf(flow) === query.flow);
   return (
@@ -94,7 +119,7 @@ export function Flows({ query }: { query: Query }) {
         <label>Namespace<input name="namespace" defaultValue={namespace} /></label>
         <label>Pod, workload or Service<input name="pod" defaultValue={pod} /></label>
         <label>Port<input name="port" type="number" min="1" max="65535" defaultValue={port} /></label>
-        <Select label="Verdict" name="verdict" value={verdict} options={{ "": "any", allowed: "allowed", dropped: "dropped", sent: "sent" }} />
+        <Select label="Verdict" name="verdict" value={verdict} options={VERDICT_OPTIONS} />
         <Select label="In the last" name="since" value={since} options={PERIODS} />
         <button class="primary">Filter</button>
       </Form>
@@ -108,9 +133,9 @@ export function Flows({ query }: { query: Query }) {
               <Table head={["Verdict", "From", "To", "Port", "Decided by", "Count", "Last seen"]}>
                 {flows.map((flow) => (
                   <tr key={keyOf(flow) + flow.source.address}>
-                    <td><a class={`badge ${TONES[flow.verdict]}`} href={href("flows", { ...query, flow: keyOf(flow) })}>{flow.verdict}</a></td>
+                    <td><a class={`badge ${VERDICTS[flow.verdict].tone}`} href={href("flows", { ...query, flow: keyOf(flow) })}>{VERDICTS[flow.verdict].words}</a></td>
                     {[flow.source, flow.destination].map((end) => <td><Link id={viewOf(end)}>{nameOf(end)}</Link></td>)}
-                    {[portOf(flow) + (flow.source.address.includes(":") ? " (IPv6)" : ""), causeOf(flow), flow.count.toLocaleString(), timeOf(flow)].map((text) => <td>{text}</td>)}
+                    {[portOf(flow) + (flow.source.address.includes(":") ? " (IPv6)" : ""), causeOf(flow), countOf(flow), timeOf(flow)].map((text) => <td>{text}</td>)}
                   </tr>
                 ))}
               </Table>

@@ -3,7 +3,7 @@ import type { ComponentChildren } from "preact";
 import { useEffect, useId, useState } from "preact/hooks";
 import { type Answer, type Item, type Query, href, url, useAnswer } from "./api";
 
-export type Tone = "good" | "bad" | "warn" | "";
+export type Tone = "good" | "bad" | "warn" | "audit" | "";
 
 const GATEWAY = "M8 12h15l-3-3m4 11H9l3 3";
 const ICONS: Record<string, string> = {
@@ -20,8 +20,8 @@ const ICONS: Record<string, string> = {
 
 export const fullName = (item: { namespace?: string; name?: string }) => [item.namespace, item.name].filter(Boolean).join("/");
 
-export const Icon = ({ kind, x, y }: { kind: string; x?: number; y?: number }) => (
-  <svg class="icon" x={x} y={y} width="32" height="32" aria-hidden="true">
+export const Icon = ({ kind, x, y, size = 32 }: { kind: string; x?: number; y?: number; size?: number }) => (
+  <svg class="icon" x={x} y={y} width={size} height={size} viewBox="0 0 32 32" aria-hidden="true">
     <rect width="32" height="32" rx="8" />
     <path d={ICONS[kind] ?? GATEWAY} />
   </svg>

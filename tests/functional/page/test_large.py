@@ -5,34 +5,29 @@ It prints its figures (`-s`), and leaves screenshots in its temporary folder.
 
 from __future__ import annotations
 
-import asyncio
 import json
 import os
-import shlex
-import subprocess
-import sys
+import threading
 import time
 from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import ExitStack, contextmanager
+from contextlib import ExitStack, contextmanager, suppress
+from dataclasses import dataclass
 from functools import partial
 from pathlib import Path
 
-import msgspec
 import pytest
 
-from ovnloom.plugins.flows.samples import Point, Report, Sample
-from ovnloom.sandbox.paths import CHECKOUT
+from ovnloom.plugins.flows.samples import Point, Sample
 from ovnloom.sandbox.ready import until
 from ovnloom.sdk.internal.rights import VALID_FOR
-from ovnloom.sdk.kubernetes import Client
 from ovnloom.sdk.testing import pod
 from tests.bench.wire import process
 from tests.browser import Tab, opened
-from tests.functional.apiserver import NOBODY, ApiServer, binary, crds, running
+from tests.functional.apiserver import NOBODY, ApiServer, running
 from tests.functional.ovn_server import Ovn, ovn
+from tests.functional.page.rig import AGGREGATION, KO, admit_tenant, prepare, send, served, started
 from tests.functional.plan.rig import PATHS
-from tests.functional.ports import free_port
 from tests.plugins.acl.words import network_policy, node
 from tests.plugins.service.words import endpoint, piece
 from tests.plugins.underlay.objects import manifest
@@ -40,14 +35,6 @@ from tests.plugins.underlay.objects import manifest
 __all__ = ["ovn"]
 pytestmark = [pytest.mark.kube, pytest.mark.ovn, pytest.mark.on_demand]
 TEAMS, APPS, REPLICAS, NODES = 100, 10, 10, 100
-AGGREGATION = (
-    *(f"--{option}-file={{home}}/apiserver.crt" for option in ("requestheader-client-ca", "proxy-client-cert")),
-    "--proxy-client-key-file={home}/apiserver.key",
-    "--requestheader-username-headers=X-Remote-User",
-    "--requestheader-group-headers=X-Remote-Group",
-)
-RBAC = "/apis/rbac.authorization.k8s.io/v1"
-KO = (sys.executable, str(CHECKOUT / "deploy/kubectl-ko"))
 WHEN_DRAWN = """window.drawn = new Promise((resolve, reject) => {
   const painted = () => requestAnimationFrame(() => setTimeout(() => resolve(performance.now())));
   new MutationObserver(() => document.querySelector(".map svg") && painted()).observe(document, {childList: true, subtree: true});
@@ -93,17 +80,10 @@ def fill(api: ApiServer) -> None:
     until(
         lambda: len(json.loads(api.request("GET", "/apis/kubeovn.io/v1/ips"))["items"]) >= TEAMS * APPS * REPLICAS + NODES, "addresses", 600
     )
-    for scope, name, groups, resource in (
-        ("cluster", "apis", ["page.ovnloom.io", "flows.ovnloom.io"], "*"),
-        ("namespaces/team-7/", "pods", [""], "pods"),
-    ):
-        rules = [{"apiGroups": groups, "resources": [resource], "verbs": ["get", "list", "watch"]}]
-        api.request("POST", f"{RBAC}/clusterroles", {"metadata": {"name": name}, "rules": rules})
-        binding = {"roleRef": {"kind": "ClusterRole", "name": name}, "subjects": [{"kind": "User", "name": "nobody"}]}
-        api.request("POST", f"{RBAC}/{scope}rolebindings", {"metadata": {"name": name}, **binding})
+    admit_tenant(api, "team-7")
 
 
-async def report(api: ApiServer, datapath: int) -> None:
+def report(api: ApiServer, datapath: int) -> None:
     """Each Pod asks two apps of its team, and the first app asks another team."""
     ips = {ip["metadata"]["name"]: ip["spec"] for ip in json.loads(api.request("GET", "/apis/kubeovn.io/v1/ips"))["items"]}
     by_node: dict[str, list[tuple[Sample, int]]] = {}
@@ -113,35 +93,7 @@ async def report(api: ApiServer, datapath: int) -> None:
             point = Point.INGRESS_ACL if target == 9 else Point.ARRIVAL
             sample = Sample(point, datapath, source["ipAddress"], to["ipAddress"], 6, 8080, mac=to["macAddress"])
             by_node.setdefault(to["nodeName"], []).append((sample, TEAMS - team))
-    async with Client.load(str(api.kubeconfig)) as client:
-        for name, samples in by_node.items():
-            async with await client.websocket(f"/apis/flows.ovnloom.io/v1/reports/{name}/attach") as socket:
-                await socket.send_bytes(msgspec.msgpack.encode(Report(samples)))
-
-
-@contextmanager
-def started(*words: str) -> Iterator[int]:
-    with subprocess.Popen(["ovnloom", *words, "--log-level=warning"]) as program:
-        try:
-            yield program.pid
-        finally:
-            program.terminate()
-
-
-@contextmanager
-def served(api: ApiServer, plugin: str, *words: str) -> Iterator[int]:
-    port, group = free_port(), f"{plugin}.ovnloom.io"
-    api.request(
-        "POST",
-        PATHS["Service"].format("default"),
-        {"metadata": {"name": plugin}, "spec": {"type": "ExternalName", "externalName": "localhost"}},
-    )
-    spec = {"group": group, "version": "v1", "groupPriorityMinimum": 1, "versionPriority": 1}
-    spec["service"] = {"namespace": "default", "name": plugin, "port": port}
-    api.request("POST", "/apis/apiregistration.k8s.io/v1/apiservices", {"metadata": {"name": f"v1.{group}"}, "spec": spec})
-    with started(plugin, f"--api-port={port}", "--bind-local-ip", *words) as pid:
-        api.wait_until_served(f"/apis/{group}/v1")
-        yield pid
+    send(api, by_node)
 
 
 @contextmanager
@@ -149,6 +101,58 @@ def timed(what: str) -> Iterator[None]:
     began = time.monotonic()
     yield
     print(f"{what}: {time.monotonic() - began:.2f} s")
+
+
+@dataclass
+class Cost:
+    """Of the commands that answer a question. *memory_mb* is without shared libraries, which the page has loaded already."""
+
+    cpu_s: float = 0
+    memory_mb: float = 0
+
+
+def descendants(pid: int) -> list[int]:
+    found = []
+    for thread in Path(f"/proc/{pid}/task").iterdir():
+        for child in map(int, (thread / "children").read_text().split()):
+            found += [child, *descendants(child)]
+    return found
+
+
+def memory_of_commands(page: int) -> float:
+    """Counts each command line once: until a forked process starts its program, it has its parent's memory."""
+    by_command = {}
+    with suppress(OSError, KeyError):  # one has ended meanwhile
+        for pid in descendants(page):
+            command = Path(f"/proc/{pid}/cmdline").read_text()
+            by_command[command] = process(pid)["anon_mb"]
+    return sum(by_command.values())
+
+
+def cpu_of_commands(page: int) -> float:
+    """Returns that of those which have ended: cutime and cstime of proc_pid_stat(5)."""
+    fields = Path(f"/proc/{page}/stat").read_text().rpartition(")")[2].split()
+    return (int(fields[13]) + int(fields[14])) / os.sysconf("SC_CLK_TCK")
+
+
+@contextmanager
+def measured(what: str, page: int) -> Iterator[Cost]:
+    cost, answered, before = Cost(), threading.Event(), cpu_of_commands(page)
+
+    def sample() -> None:
+        while not answered.wait(0.02):
+            cost.memory_mb = max(cost.memory_mb, memory_of_commands(page))
+
+    sampler = threading.Thread(target=sample)
+    sampler.start()
+    try:
+        with timed(what):
+            yield cost
+    finally:
+        answered.set()
+        sampler.join()
+    cost.cpu_s = cpu_of_commands(page) - before
+    print(f"{what}: {cost.cpu_s:.1f} s of CPU time, {cost.memory_mb:.0f} MB")
 
 
 def browse_without_flows() -> None:
@@ -168,7 +172,7 @@ def time_first_view(tab: Tab, who: str, namespace: str, idle: float = 3) -> None
     tab.link(f"Namespace {namespace}").wait_for()
 
 
-def browse(api: ApiServer, folder: Path) -> None:
+def browse(api: ApiServer, page: int, folder: Path) -> None:
     with opened(*KO, pictures=folder) as tab:
         time_first_view(tab, "the cluster's owner", "team-1", VALID_FOR)  # the page has forgotten the owner's rights
         tab.shows("10,000 Pods")
@@ -178,14 +182,16 @@ def browse(api: ApiServer, folder: Path) -> None:
             tab.page.get_by_role("option", name="team-42 Namespace").click()
         tab.link("app8 to app9, dropped").click()
         tab.check("namespace")
-        with timed("a trace"):
+        with measured("a trace", page) as trace:
             tab.link("Trace it").click()
             tab.shows("dropped by NetworkPolicy team-42/closed")
         tab.link("What if?").click()
         tab.page.get_by_label("Manifest").fill(json.dumps(network_policy("all", "team-42")))
-        with timed("a plan"):
+        with measured("a plan", page) as plan:
             tab.page.get_by_role("button", name="Preview").click()
             tab.shows("cut team-42/app1 → team-42/app2")
+        assert trace.memory_mb <= 100
+        assert trace.cpu_s < plan.cpu_s / 2  # a plan renders the whole cluster
         for link, text in (("Topology", "net-9"), ("Flows", "Decided by"), ("Addresses", "1,000 of 1,021"), ("net-3", "1,000 found")):
             tab.link(link).click()
             tab.shows(text)
@@ -196,20 +202,7 @@ def browse(api: ApiServer, folder: Path) -> None:
 
 
 def test_ten_thousand_pods(api: ApiServer, ovn: Ovn, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    for tool in (tmp_path / "ovn-trace", tmp_path / "ovn-sbctl"):  # those of the image
-        tool.write_text(f'#!/bin/sh\nexec {shlex.join(ovn.words(f"/usr/bin/{tool.name}"))} "$@"\n')
-        tool.chmod(0o755)
-    path = f"{tmp_path}:{Path(sys.executable).parent}:{Path(str(binary('kubectl'))).parent}:{os.environ['PATH']}"
-    told = {
-        "OVNLOOM_NB": ovn.remote("nb"),
-        "OVNLOOM_SB": ovn.remote("sb"),
-        "KUBECONFIG": api.kubeconfig,
-        "POD_IPS": "127.0.0.1",
-        "PATH": path,
-    }
-    for name, value in told.items():
-        monkeypatch.setenv(name, str(value))
-    api.install(*crds())
+    prepare(api, ovn, tmp_path, monkeypatch)
     with ExitStack() as stack:
         stack.enter_context(started("controller"))
         fill(api)
@@ -219,9 +212,9 @@ def test_ten_thousand_pods(api: ApiServer, ovn: Ovn, tmp_path: Path, monkeypatch
         browse_without_flows()
         pids["flows"] = stack.enter_context(served(api, "flows", "--port=0"))
         before = process(pids["flows"])["cpu_s"]
-        asyncio.run(report(api, int(ovn.sbctl("get", "Datapath_Binding", "net-0", "tunnel_key"))))
+        report(api, int(ovn.sbctl("get", "Datapath_Binding", "net-0", "tunnel_key")))
         print(f"CPU time for 20,000 samples: {process(pids['flows'])['cpu_s'] - before:.1f} s")
-        browse(api, tmp_path)
+        browse(api, pids["page"], tmp_path)
         idle = {name: process(pid)["cpu_s"] for name, pid in pids.items()}
         time.sleep(30)  # what is measured
         for name, use in ((name, process(pid)) for name, pid in pids.items()):

@@ -11,6 +11,7 @@ from ovnloom.plugins.page.redaction import Redaction
 from ovnloom.sdk.aggregation import Rights
 from ovnloom.sdk.kubernetes import Caches
 from tests.plugins.acl.words import namespace, node
+from tests.plugins.service.words import endpoint, piece, service
 from tests.plugins.underlay.objects import manifest
 
 OWNER, TENANT = Rights(frozenset(), everything=True), Rights(frozenset([("pods", "shop"), ("networkpolicies.networking.k8s.io", "shop")]))
@@ -46,6 +47,14 @@ def test_a_pool_has_the_holders_of_its_ranges() -> None:
     ips = [manifest("IP", f"p{host}", subnet="s", v4IpAddress=f"10.0.0.{host}") for host in (10, 9, 8)]
     assert [one[0] for one in addresses.holders(cluster(OWNER, pool, *ips), "ippool/few", "")["items"]] == ["10.0.0.9", "10.0.0.10"]
     assert addresses.pools(cluster(OWNER, pool))[0]["item"].problem == "no free addresses"
+
+
+def test_a_load_balancer_without_an_address_needs_attention() -> None:
+    served = service("served", type="LoadBalancer") | {"status": {"loadBalancer": {"ingress": [{"ip": "192.0.2.9"}]}}}
+    endpoints = [piece(endpoint("10.16.0.2"), of=name) for name in ("served", "refused", "inner")]
+    objects = (served, service("refused", type="LoadBalancer"), service("inner"), *endpoints)
+    [attention] = views.view(cluster(OWNER, *objects), "").sections
+    assert [(one.name, one.problem) for one in attention.items] == [("refused", "no external address")]
 
 
 @pytest.mark.parametrize(
