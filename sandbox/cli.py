@@ -14,7 +14,7 @@ from typing import Annotated, Literal, NoReturn
 import typer
 
 from ovnloom.cni.build import TARGETS
-from ovnloom.sandbox import bed, build, checks, cluster, datacentre, parts, release, results, scale_page, teardown, web
+from ovnloom.sandbox import bed, build, checks, cluster, datacentre, internet, parts, release, results, scale_page, teardown, web
 from ovnloom.sandbox import bench as bench_run
 from ovnloom.sandbox import conformance as conformance_suite
 from ovnloom.sandbox import dev as dev_loop
@@ -235,6 +235,13 @@ def exec_command(context: typer.Context, place: Annotated[str, typer.Argument(he
         argv = datacentre.on_host(plan, place, *words)
     else:
         raise BadPlan(f"no place {place!r}: {', '.join([*plan.nodes, *PLACES])}")
+    os.execvp(argv[0], argv)
+
+
+@app.command(name="internet")
+def internet_command(name: Name = DEFAULT_NAME) -> None:
+    """Plays the Internet for the cluster until Ctrl-C: example.com and example.org resolve to changing addresses, which serve HTTP."""
+    argv = internet.argv(running(name))
     os.execvp(argv[0], argv)
 
 

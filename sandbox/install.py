@@ -13,8 +13,9 @@ from string import Template
 from ovnloom.sandbox import product
 from ovnloom.sandbox.cluster import in_lan, kubectl, kubectl_argv, kubernetes_environment
 from ovnloom.sandbox.command import CommandFailed, run
+from ovnloom.sandbox.internet import DNS_PORT
 from ovnloom.sandbox.paths import CHECKOUT, HERE, key_of_files
-from ovnloom.sandbox.plan import OUTSIDE, ROUTER, Plan, bracketed, host_slowness, number_of
+from ovnloom.sandbox.plan import GATEWAY, OUTSIDE, ROUTER, Plan, bracketed, host_slowness, number_of
 from ovnloom.sandbox.progress import Board
 
 CHART = CHECKOUT / "deploy" / "chart"
@@ -176,7 +177,8 @@ def troubles(plan: Plan) -> str:
 
 
 def coredns(plan: Plan) -> str:
-    return Template((HERE / "manifests/coredns.yaml").read_text()).substitute(dns=plan.dns, period=plan.slowness)
+    internet = f"{bracketed(plan.address(GATEWAY))}:{DNS_PORT}"
+    return Template((HERE / "manifests/coredns.yaml").read_text()).substitute(dns=plan.dns, period=plan.slowness, internet=internet)
 
 
 def manifests(plan: Plan) -> str:

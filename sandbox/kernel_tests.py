@@ -35,6 +35,7 @@ MORE_TESTS = (
     "tests/functional/gateway/test_routed_in.py",
     "tests/functional/flows/test_audit.py",
     "tests/functional/flows/test_sampling.py",
+    "tests/functional/acl/test_fqdn.py",
     "tests/functional/underlay/test_client_address.py",
     "tests/functional/service/test_remembered.py",
     "tests/functional/vpc/test_crowds.py",

@@ -4,14 +4,18 @@ from __future__ import annotations
 
 import struct
 from collections.abc import Iterator
-from typing import NamedTuple
+from typing import TYPE_CHECKING, NamedTuple
 
-from ovnloom.core.desired.values import SetElement
+from ovnloom.core.desired.values import MapEntries
 from ovnloom.core.ovn.keys import RowKey
 
-__all__ = ["RESOLVERS", "Answer", "domains_matching", "read_answer", "resolver"]
+if TYPE_CHECKING:
+    from ovnloom.core.config import ClusterConfig
+    from ovnloom.core.reading.view import View
 
-RESOLVERS = "dns.resolvers"  # with ``_v4`` or ``_v6``, the address set of the cluster's resolvers
+__all__ = ["Answer", "domains_matching", "noted_resolvers", "read_answer", "resolver_note"]
+
+_RESOLVER = "ovnloom-resolver/"  # begins a key in ``external_ids`` of the default router
 
 _HEADER = struct.Struct("!2xHHH4x")  # flags, questions, answers
 _RESPONSE, _OPCODE_AND_RCODE = 0x8000, 0x780F
@@ -67,10 +71,15 @@ def domains_matching(name: str) -> Iterator[str]:
         _, dot, parent = parent.partition(".")
 
 
-def resolver(address: str) -> SetElement:
+def resolver_note(address: str, cluster: ClusterConfig) -> MapEntries:
     """Returns the contribution that makes *address* one of the cluster's resolvers: rules by DNS name trust its responses."""
-    suffix = "_v6" if ":" in address else "_v4"
-    return SetElement(RowKey("Address_Set", RESOLVERS + suffix), "addresses", address)
+    return MapEntries(RowKey("Logical_Router", cluster.router), "external_ids", {_RESOLVER + address: "true"})
+
+
+def noted_resolvers(view: View, cluster: ClusterConfig) -> list[str]:
+    """Returns the addresses of each ``resolver_note``."""
+    notes = view.map_entries(RowKey("Logical_Router", cluster.router), "external_ids")
+    return [str(key).removeprefix(_RESOLVER) for key in notes if str(key).startswith(_RESOLVER)]
 
 
 def _has_records(message: bytes) -> bool:

@@ -112,7 +112,7 @@ def _members(
         if peer.nodes is not None:
             name = f"{group}.{place}.{number}.nodes"
             matches.add_set(members, name)
-            yield from _set(name, _node_addresses(peer, view, on_join=rule.action == "Deny" and not vpc))
+            yield from address_sets(name, _node_addresses(peer, view, on_join=rule.action == "Deny" and not vpc))
         for domain in peer.domain_names:
             resolver = _resolver_name(policy, domain)
             name = _domain_set(type(policy), policy.metadata.name, resolver)
@@ -180,7 +180,8 @@ def _node_addresses(peer: Peer, view: View, *, on_join: bool) -> list[str]:
     return addresses
 
 
-def _set(name: str, addresses: list[str]) -> Iterator[Row]:
+def address_sets(name: str, addresses: list[str]) -> Iterator[Row]:
+    """Yields a set for each family."""
     for _, suffix, version in matches.FAMILIES:
         yield Row("Address_Set", {"name": name + suffix, "addresses": frozenset(a for a in addresses if (":" in a) == (version == 6))})
 

@@ -162,7 +162,7 @@ class AclPlugin(Plugin):
                 yield from security_group.deny_all()
                 yield from rows.log_meter(self.config.log_rate)
                 if self.config.fqdn.enabled:
-                    yield from fqdn_rows.resolver_rows(self.config.fqdn, view)
+                    yield from fqdn_rows.resolver_rows(self.config.fqdn, view, self.cluster)
                 yield from audit.beside_policies(lambda kinds: self._exemptions(view) if kinds else (), self._enforced_kinds, view)
 
     @hookimpl

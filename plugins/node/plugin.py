@@ -79,7 +79,7 @@ class NodePlugin(Plugin):
         if isinstance(obj, Subnet) and obj.metadata.name == self.cluster.node_switch and obj.spec.cidr_block:
             yield from rows.return_policies(obj, self.cluster.router, RETURN_PRIORITY, EGRESS_PRIORITY, self.config.node_ports)
             yield from local_dns.router_policies(self.config.local_dns, self.cluster.router)
-            yield from map(dns.resolver, self.config.local_dns)
+            yield from (dns.resolver_note(address, self.cluster) for address in self.config.local_dns)
         elif isinstance(obj, Subnet) and (obj.spec.enable_lb is False or self.config.local_dns):
             subnet = view.applied_subnet(obj.metadata.name)
             if subnet and in_ovn(subnet.spec.provider) and subnet.spec.vpc in ("", self.cluster.router):

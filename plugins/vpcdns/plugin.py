@@ -30,7 +30,7 @@ from ovnloom.sdk import (
     hookimpl,
     key_of,
 )
-from ovnloom.sdk.dns import resolver
+from ovnloom.sdk.dns import resolver_note
 from ovnloom.sdk.names import OWNER_UID, REACHED_THROUGH_NODE
 from ovnloom.sdk.workloads import Deployment
 
@@ -71,7 +71,7 @@ class VpcDnsPlugin(Plugin):
         elif subnet := view.get(SUBNETS, obj.spec.subnet):
             server = self._server(obj, subnet, view)
             yield deployment.switch_lb_rule(server)
-            yield from map(resolver, server.vips)
+            yield from (resolver_note(vip, self.cluster) for vip in server.vips)
             for other in (other for other in view.select(SUBNETS, "vpc", obj.spec.vpc) if other.spec.enable_lb is False):
                 view.warn(f"spec.vpc: Pods of Subnet {other.metadata.name} do not reach it; set spec.enableLb: true there", "NotBalanced")
             if conflict := self._foreign_deployment(obj, view):

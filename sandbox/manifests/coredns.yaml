@@ -33,6 +33,9 @@ data:
         cache 5
         reload
     }
+    example.com:53 example.org:53 test:53 {
+        forward . $internet
+    }
 ---
 apiVersion: apps/v1
 kind: Deployment

@@ -39,6 +39,7 @@ def test_imports_are_absolute() -> None:
 
 # Started by name, or there for others' tests.
 STARTED = {
+    "ovnloom.plugins.acl.fqdn.commands",
     "ovnloom.agent.downgrade",  # by match.sh
     "ovnloom.agent.drain",  # by start-ovs.sh
     "ovnloom.sdk.internal.ovn.priorities",

@@ -26,7 +26,7 @@ collect_ignore = [] if FULL else LONG
 SIDE_BY_SIDE = {
     f"test_{name}.py"
     for name in (
-        *("admin_policy", "bad_input", "cni", "connectivity", "connectivity_in_vpc", "image", "kubectl", "kubectl_ko"),
+        *("admin_policy", "bad_input", "cni", "connectivity", "connectivity_in_vpc", "domains", "image", "kubectl", "kubectl_ko"),
         *("listeners", "metallb_pools", "new_pods", "node_networks", "pods", "policy", "pools", "reach", "services", "subnets", "tenants"),
         *("flows_and_page", "topology", "trace", "vpcs"),
     )

@@ -18,12 +18,13 @@ from ovnloom.plugins.acl.fqdn.annotation import allowed_domains, normalized
 from ovnloom.plugins.acl.fqdn.model import QUERY_LABEL, RULE_SETS, DomainRule, PortRange, RuleSetSpec
 from ovnloom.plugins.acl.model import LOG_ACTIONS, NetworkPolicy, Port, words
 from ovnloom.plugins.acl.settings import FqdnConfig
-from ovnloom.sdk import SERVICES, Contribution, Key, ManagedObject, Row, RowKey, Value, View, dns, net, reserve_priority
+from ovnloom.sdk import SERVICES, ClusterConfig, Contribution, Key, ManagedObject, Row, RowKey, Value, View, dns, net, reserve_priority
 from ovnloom.sdk.names import EGRESS_DOMAINS
 from ovnloom.sdk.pipeline.releases import OBSERVATION_POINT
 
-QUERIES_PRIORITY = reserve_priority("ACL", 13, "labels DNS queries of Pods with rules by DNS name; no verdict")
+QUERIES_PRIORITY = reserve_priority("ACL", 1313, "labels DNS queries of Pods with rules by DNS name; no verdict")
 _EGRESS = matches.DIRECTIONS["egress"]
+_RESOLVERS = "dns.resolvers"
 _ALLOW = "allow-related"
 _ID_BITS = 29  # below the tier, so that no tenant's rule has the id of an administrator's
 
@@ -40,11 +41,9 @@ class _Rule(NamedTuple):
     log: dict[str, Value]
 
 
-def resolver_rows(config: FqdnConfig, view: View) -> Iterator[Contribution]:
-    """Yields the address sets of the resolvers whose responses count. Other plugins add theirs."""
-    for _, suffix, _ in matches.FAMILIES:
-        yield Row("Address_Set", {"name": dns.RESOLVERS + suffix}, pods_only=True)
-    yield from map(dns.resolver, _resolvers(config, view))
+def resolver_rows(config: FqdnConfig, view: View, cluster: ClusterConfig) -> Iterator[Row]:
+    """Yields the address sets of the resolvers whose responses count: those of the settings, and those that other plugins run."""
+    yield from admin_rows.address_sets(_RESOLVERS, [*_resolvers(config, view), *dns.noted_resolvers(view, cluster)])
 
 
 def network_policy_rows(policy: NetworkPolicy, view: View, config: FqdnConfig) -> Iterator[Contribution]:
@@ -144,7 +143,7 @@ def _acl(group: str, rule_id: int, rule: _Rule, view: View) -> Row:
 
 def _query_label(group: str) -> Row:
     """Returns the ACL by whose label the node recognizes responses. It stands before load balancing, and so sees the ClusterIP."""
-    resolvers = f"(ip4.dst == ${dns.RESOLVERS}_v4 || ip6.dst == ${dns.RESOLVERS}_v6)"
+    resolvers = f"(ip4.dst == ${_RESOLVERS}_v4 || ip6.dst == ${_RESOLVERS}_v6)"
     columns: dict[str, Value] = {
         "direction": _EGRESS.ovn,
         "tier": 0,

@@ -15,6 +15,7 @@ from ovnloom.core.base.wait import Signal
 from ovnloom.plugins.acl.fqdn.service import FqdnService, Limits, kinds
 from ovnloom.plugins.acl.plugin import AclPlugin
 from ovnloom.plugins.acl.settings import AclConfig, FqdnConfig
+from ovnloom.sandbox.internet import BLOCKS, RotatingDns
 from ovnloom.sdk import ClusterConfig, Object
 from ovnloom.sdk.kubernetes import Caches
 from ovnloom.sdk.names import EGRESS_DOMAINS
@@ -27,7 +28,6 @@ from tests.functional.probes import PATIENCE
 from tests.plugins.acl.words import namespace, network_policy
 from tests.plugins.service.words import endpoint, piece, service
 from tests.plugins.underlay.objects import manifest
-from tests.rotating_dns import BLOCKS, RotatingDns
 
 RESOLVER = {4: "10.96.0.10", 6: "fd00:10:96::10"}
 HTTPS, HTTP = 443, 80

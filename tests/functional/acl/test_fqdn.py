@@ -12,6 +12,7 @@ from ovnloom.plugins.acl.fqdn.service import clean_up
 from ovnloom.plugins.acl.model import NETWORK_POLICIES
 from ovnloom.plugins.node.plugin import NodePlugin
 from ovnloom.plugins.node.settings import NodeConfig
+from ovnloom.sandbox.internet import MANY
 from ovnloom.sdk import ClusterConfig
 from ovnloom.sdk.testing import pod
 from tests.agent.conftest import Bed, a_node, bed
@@ -20,7 +21,6 @@ from tests.functional.acl.domains_site import HTTP, DomainsSite, domains_site, e
 from tests.functional.gateway.live import NODE
 from tests.functional.probes import PATIENCE
 from tests.plugins.acl.words import admin_policy
-from tests.rotating_dns import MANY
 
 __all__ = ["a_node", "bed"]
 pytestmark = [pytest.mark.node, pytest.mark.ovn]

@@ -1,6 +1,7 @@
-"""A DNS server whose every response has a new address and a TTL of one second. It needs only the standard library, so a Pod can run it.
+"""A stand-in for the Internet: a DNS server whose every response has a new address and a TTL of one second, and a web server at each.
 
 The first label of a name changes that: ``fixed`` keeps its address, ``alias`` is a CNAME for ``edge.cdn.test``, ``big`` has 200 addresses.
+It runs in the namespace of the nodes' default gateway, and the sandbox's CoreDNS forwards a few domains to it.
 """
 
 from __future__ import annotations
@@ -9,14 +10,25 @@ import asyncio
 import itertools
 import socket
 import struct
+import sys
+from collections.abc import Iterable
 from contextlib import closing, suppress
 from ipaddress import ip_network
 
+from ovnloom.sandbox.command import run
+from ovnloom.sandbox.plan import Plan
+
 BLOCKS = {4: ip_network("198.18.0.0/16"), 6: ip_network("2001:db8:18::/112")}
+DNS_PORT, WEB_PORT = 5300, 80
 MANY = 200
 _A, _CNAME, _AAAA = 1, 5, 28
 _FIRST_NAME = b"\xc0\x0c"  # a pointer to the question
 _EDGE = b"\x04edge\x03cdn\x04test\x00"
+
+
+def argv(plan: Plan) -> list[str]:
+    """Returns the command line that runs it for a cluster."""
+    return ["ip", "netns", "exec", plan.space("lan"), sys.executable, "-m", "ovnloom.sandbox.internet", *plan.versions]
 
 
 class RotatingDns:
@@ -58,7 +70,26 @@ def _record(owner: bytes, kind: int, data: bytes) -> bytes:
     return owner + struct.pack("!HHIH", kind, 1, 1, len(data)) + data
 
 
+async def _serve_web(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
+    with closing(writer), suppress(asyncio.IncompleteReadError, OSError):
+        while await reader.readuntil(b"\r\n\r\n"):
+            writer.write(b"HTTP/1.1 200 OK\r\nContent-Length: 3\r\n\r\nok\n")
+
+
+async def serve(versions: Iterable[int]) -> None:
+    """Takes the addresses of these IP *versions*, and serves until cancelled."""
+    for version in versions:
+        run(["ip", "route", "replace", "local", str(BLOCKS[version]), "dev", "lo"])
+    datagrams = socket.socket(socket.AF_INET6, socket.SOCK_DGRAM)
+    datagrams.bind(("::", DNS_PORT))
+    listener = socket.create_server(("::", DNS_PORT), family=socket.AF_INET6, dualstack_ipv6=True)
+    with closing(await asyncio.start_server(_serve_web, port=WEB_PORT)):
+        print(
+            f"example.com, example.org, test and their subdomains resolve, and serve HTTP at port {WEB_PORT}. Ctrl-C ends that.", flush=True
+        )
+        await RotatingDns().serve(datagrams, listener)
+
+
 if __name__ == "__main__":
-    udp = socket.socket(socket.AF_INET6, socket.SOCK_DGRAM)
-    udp.bind(("::", 5300))
-    asyncio.run(RotatingDns().serve(udp, socket.create_server(("::", 5300), family=socket.AF_INET6, dualstack_ipv6=True)))
+    with suppress(KeyboardInterrupt):
+        asyncio.run(serve(map(int, sys.argv[1:])))

@@ -1,0 +1,171 @@
+"""Rules by DNS name, through CoreDNS and the C library's resolver, against a server with rotating addresses and a TTL of one second."""
+
+from __future__ import annotations
+
+import signal
+from collections import Counter
+from collections.abc import Callable, Iterator
+from functools import partial
+
+import pytest
+
+from ovnloom.plugins.acl.model import EGRESS_DOMAINS
+from ovnloom.sandbox import internet
+from ovnloom.sdk.names import IP_ADDRESS
+from tests.e2e.cluster import SYSTEM, TOOLS, Cluster, Json, Pod, pod_spec, subnet_spec, yaml_stream
+from tests.e2e.stream import Stream
+from tests.e2e.test_restart import replace_pods
+from tests.plugins.acl.words import network_policy
+from tests.thorough import sample
+
+ALLOWED, DENIED = "api.shop.example.com", "evil.example.org"
+# Resolves a name and connects to it, again and again until it is told to end, but at least so many times. It prints what came of each.
+CONNECT = """
+import select, socket, sys, time
+name, family, least, pause, patience = sys.argv[1], {"4": socket.AF_INET, "6": socket.AF_INET6}[sys.argv[2]], *map(float, sys.argv[3:])
+count = 0
+while (count := count + 1) <= least or not select.select([sys.stdin], [], [], 0)[0]:
+    began = time.monotonic()
+    try:
+        address = socket.getaddrinfo(name, 80, family, socket.SOCK_STREAM)[0][4]
+    except OSError:
+        print("unresolved", 0, flush=True)
+        continue
+    try:
+        socket.create_connection(address[:2], patience).close()
+        print("connected", time.monotonic() - began, flush=True)
+    except OSError:
+        print("blocked", 0, flush=True)
+    time.sleep(pause)
+"""
+
+
+@pytest.fixture(scope="module", autouse=True)
+def the_internet(cluster: Cluster) -> Iterator[None]:
+    server = Stream(internet.argv(cluster.plan))
+    assert "serve HTTP" in server.next_line()
+    yield
+    server.process.send_signal(signal.SIGINT)
+    server.end()
+
+
+def shop_only(namespace: str) -> Json:
+    to_dns = {
+        "to": [{"namespaceSelector": {}, "podSelector": {"matchLabels": {"k8s-app": "kube-dns"}}}],
+        "ports": [{"protocol": protocol, "port": 53} for protocol in ("UDP", "TCP")],
+    }
+    return network_policy("shop-only", namespace, {EGRESS_DOMAINS: "*.shop.example.com:80"}, policyTypes=["Egress"], egress=[to_dns])
+
+
+def idle_pod(namespace: str) -> Json:
+    return pod_spec(namespace, "client", node="node2", image=TOOLS, command=("sleep", "infinity"))
+
+
+def connecting(cluster: Cluster, pod: Pod, name: str, family: str, *, least: int, pause: float = 0, patience: float = 60) -> Stream:
+    return Stream(cluster.inside_argv(pod, "python3", "-c", CONNECT, name, family, *map(str, (least, pause, patience))))
+
+
+def outcomes(said: str) -> Counter[str]:
+    return Counter(line.split()[0] for line in said.splitlines())
+
+
+def test_a_new_pod_reaches_an_allowed_name_at_once_and_no_other(cluster: Cluster, namespace: str, family: str) -> None:
+    cluster.create(shop_only(namespace))
+    cluster.settle()
+    first_thing = ("python3", "-c", f"import urllib.request; urllib.request.urlopen('http://{ALLOWED}', timeout=60)")
+    job = pod_spec(namespace, "job", image=TOOLS, command=first_thing)
+    job["spec"]["restartPolicy"] = "Never"
+    cluster.create(job)
+    [client] = cluster.run_pods(namespace, idle_pod(namespace))
+    denied = connecting(cluster, client, DENIED, family, least=3, patience=1)
+    assert outcomes(connecting(cluster, client, ALLOWED, family, least=100).end()) == {"connected": 100}
+    assert outcomes(denied.end()) == {"blocked": 3}
+    cluster.wait("jsonpath={.status.phase}=Succeeded", "pod/job", namespace=namespace)
+
+
+@pytest.mark.parametrize("resolver", sample(["kube-dns", "VpcDns"], "kube-dns"))
+def test_in_a_custom_vpc(cluster: Cluster, namespace: str, resolver: str) -> None:
+    """The Vpc has no way out, so one of its own Pods has the address of the names that begin with ``fixed``."""
+    if "4" not in cluster.families:
+        pytest.skip("its Subnet is of IPv4")
+    network = [
+        {"apiVersion": "kubeovn.io/v1", "kind": "Vpc", "metadata": {"name": namespace}, "spec": {"namespaces": [namespace]}},
+        subnet_spec(namespace, "198.18.0.0/29", vpc=namespace, gateway="198.18.0.6", namespace=namespace),
+    ]
+    client, policy = idle_pod(namespace), shop_only(namespace)
+    if resolver == "VpcDns":
+        spec = {"vpc": namespace, "subnet": namespace, "replicas": 1}
+        network.insert(0, {"apiVersion": "kubeovn.io/v1", "kind": "VpcDns", "metadata": {"name": namespace}, "spec": spec})
+        client["spec"] |= {"dnsPolicy": "None", "dnsConfig": {"nameservers": ["10.96.0.3"]}}
+        del policy["spec"]["egress"][0]["to"]
+    cluster.create(*network)
+    try:
+        cluster.wait("condition=Ready", f"subnet/{namespace}")
+        serve = ("python3", "-m", "http.server", "80")
+        server = pod_spec(namespace, "server", node="node1", image=TOOLS, command=serve, notes={IP_ADDRESS: "198.18.0.1"})
+        cluster.run_pods(namespace, server)
+        [pod] = cluster.run_pods(namespace, client)
+        if resolver == "VpcDns":
+            cluster.wait("condition=Ready", f"vpc-dns/{namespace}")
+        cluster.settle(SYSTEM)
+        listens = connecting(cluster, pod, "198.18.0.1", "4", least=1, pause=0.1)
+        listens.wait_for("connected")
+        listens.end()
+        cluster.create(policy)
+        cluster.settle()
+        assert outcomes(connecting(cluster, pod, "fixed.example.org", "4", least=2, patience=1).end()) == {"blocked": 2}
+        assert outcomes(connecting(cluster, pod, "fixed.shop.example.com", "4", least=3).end()) == {"connected": 3}
+    finally:
+        cluster.kubectl("-n", namespace, "delete", "pod", "--all")
+        cluster.kubectl("delete", "--ignore-not-found", "-f", "-", stdin=yaml_stream(network))
+
+
+def roll_out(cluster: Cluster, *daemon_sets: str) -> None:
+    cluster.kubectl("-n", SYSTEM, "rollout", "restart", "daemonset", *daemon_sets)
+    for name in daemon_sets:
+        cluster.kubectl("-n", SYSTEM, "rollout", "status", f"daemonset/{name}")
+
+
+def kill_fqdn(cluster: Cluster) -> None:
+    """Kills the process of ``kube-ovn-fqdn`` on node2, as the OOM killer would, and waits for the next one."""
+
+    def container() -> Json:
+        [pod] = cluster.all("pod", SYSTEM, "--selector=app=kube-ovn-fqdn", "--field-selector=spec.nodeName=node2")
+        return dict(pod["status"]["containerStatuses"][0])
+
+    restarts = container()["restartCount"]
+    cluster.on("node2", "pkill", "-KILL", "-f", "[p]lugins.acl.fqdn.commands")
+    cluster.eventually(lambda: container()["restartCount"] > restarts and container()["ready"], "a new container")
+
+
+RESTARTS: dict[str, Callable[[Cluster], None]] = {
+    "kube-ovn-fqdn is killed": kill_fqdn,
+    "kube-ovn-fqdn is deleted": partial(replace_pods, label="kube-ovn-fqdn", node="node2"),
+    "the agent": partial(replace_pods, label="kube-ovn-cni", node="node2"),
+    "both at once": lambda cluster: roll_out(cluster, "kube-ovn-fqdn", "kube-ovn-cni"),
+    "the controller": partial(replace_pods, label="kube-ovn-controller"),
+    "ovn-central": partial(replace_pods, label="ovn-central"),
+    "ovs-ovn": lambda cluster: roll_out(cluster, "ovs-ovn"),
+}
+
+
+@pytest.mark.alone
+@pytest.mark.on_demand
+@pytest.mark.parametrize("restart", RESTARTS)
+def test_no_first_connection_fails_through_a_restart(
+    cluster: Cluster, namespace: str, record: Callable[[str, object], None], restart: str
+) -> None:
+    cluster.create(shop_only(namespace))
+    [client] = cluster.run_pods(namespace, idle_pod(namespace))
+    cluster.settle()
+    first, last = cluster.families[0], cluster.families[-1]
+    allowed = connecting(cluster, client, ALLOWED, first, least=1000, pause=0.01, patience=20)
+    denied = connecting(cluster, client, DENIED, last, least=10, patience=0.1)
+    allowed.wait_for("connected")
+    RESTARTS[restart](cluster)
+    cluster.settle()
+    said = allowed.end()
+    longest = max(float(line.split()[1]) for line in said.splitlines())
+    record(restart, {**outcomes(said), "longest, s": round(longest, 2)})
+    assert outcomes(denied.end()).keys() == {"blocked"}
+    assert outcomes(said).keys() == {"connected"}, outcomes(said)
