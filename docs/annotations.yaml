@@ -145,6 +145,7 @@ NetworkPolicies:
   ovn.kubernetes.io/log_acl_actions: [you, acl, "`allow`: with `enable_log`, also log what it allows. On an admin policy: the actions to log, of `allow-related`, `drop` and `pass`."]
   ovn.kubernetes.io/acl_log_meter_rate: [you, acl, "The most log lines per second, up to `logRate` of the configuration."]
   ovn.kubernetes.io/network_policy_enforcement: [you, acl, "`standard`, or `lax`: only TCP, UDP and SCTP are isolated."]
+  ovnloom.io/egress-domains: [you, acl, "The [DNS names](domain-policies.md) that its Pods may reach, such as `*.example.com:443`."]
   ovn.kubernetes.io/network_policy_for: [you, acl, "The networks that it applies to: `ovn`, or `NAMESPACE/NAME` of a NetworkAttachmentDefinition. By default all."]
 
 Nodes:

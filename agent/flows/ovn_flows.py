@@ -22,7 +22,7 @@ _COOKIES = (affinity.COOKIE, external_arp.COOKIE, fragments.COOKIE, hairpin.COOK
 _TURNED_OFF = (
     "help for UDP fragments, first hairpin replies and ARP on VLANs, announcements of IPv6 NAT addresses and of gateway failovers, "
     "moving UDP flows to a new backend or NAT target, remembering clients with session affinity, "
-    "gratuitous ARP and other broadcasts on a VLAN with many Vpcs, and the plugin flows"
+    "gratuitous ARP and other broadcasts on a VLAN with many Vpcs, rules by DNS name, and the plugin flows"
 )
 
 
