@@ -139,7 +139,6 @@ Services:
   ovn.kubernetes.io/lb_svc_img: [nobody, ~, "No Pod runs for a LoadBalancer Service."]
 
 NetworkPolicies:
-  ovnloom.io/egress-domains: [you, acl, "The DNS names that its Pods may connect to, such as `*.example.com`, or with a port `api.example.com:443`."]
   ovnloom.io/audit: [you, acl, "`true` on a NetworkPolicy or an admin policy: it is not enforced, and [flows](../plugins/flows/README.md) shows what it would drop."]
   ovn.kubernetes.io/enable_log: [you, acl, "`true`: log the packets that it drops."]
   ovn.kubernetes.io/log_acl_actions: [you, acl, "`allow`: with `enable_log`, also log what it allows. On an admin policy: the actions to log, of `allow-related`, `drop` and `pass`."]

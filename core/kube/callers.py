@@ -41,10 +41,13 @@ class _Review(msgspec.Struct):
 
 
 class Callers:
-    """Lets those read what this program serves who may ``get`` the path by the API server's rules (``nonResourceURLs``)."""
+    """Lets those read what this program serves who may ``get`` the path by the API server's rules (``nonResourceURLs``).
 
-    def __init__(self, client: Client) -> None:
-        self._client = client
+    With *open_probes* anybody may ask ``/healthz`` and ``/readyz``: a Pod outside the host's network cannot tell the kubelet from others.
+    """
+
+    def __init__(self, client: Client, *, open_probes: bool = False) -> None:
+        self._client, self.open_probes = client, open_probes
         self._allowed_until: dict[bytes, float] = {}  # digest of path and token -> until when, of time.monotonic()
         self._reviews = 0
 

@@ -100,7 +100,7 @@ async def _in_pieces(request: web.Request, first: bytes, others: Iterable[bytes]
 def _only(callers: Callers) -> Middleware:
     @web.middleware
     async def check(request: web.Request, handler: Handler) -> web.StreamResponse:
-        if request.path in PROBES and request.remote and listen.is_local(request.remote):
+        if request.path in PROBES and (callers.open_probes or (request.remote and listen.is_local(request.remote))):
             return await handler(request)
         if refusal := await callers.refusal(request.headers.get("Authorization", ""), REQUIRED_PATH):
             return web.Response(text=f"{refusal.message}\n", status=refusal.status)

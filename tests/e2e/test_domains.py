@@ -2,16 +2,24 @@
 
 from __future__ import annotations
 
+import os
+import re
+import shlex
 import signal
 from collections import Counter
 from collections.abc import Callable, Iterator
 from functools import partial
+from pathlib import Path
 
 import pytest
 
 from ovnloom.plugins.acl.model import EGRESS_DOMAINS
 from ovnloom.sandbox import internet
+from ovnloom.sandbox.cluster import ko_argv
+from ovnloom.sandbox.command import run
+from ovnloom.sdk import readme
 from ovnloom.sdk.names import IP_ADDRESS
+from tests.conventions.repository import ROOT, text
 from tests.e2e.cluster import SYSTEM, TOOLS, Cluster, Json, Pod, pod_spec, subnet_spec, yaml_stream
 from tests.e2e.stream import Stream
 from tests.e2e.test_restart import replace_pods
@@ -118,6 +126,40 @@ def test_in_a_custom_vpc(cluster: Cluster, namespace: str, resolver: str) -> Non
     finally:
         cluster.kubectl("-n", namespace, "delete", "pod", "--all")
         cluster.kubectl("delete", "--ignore-not-found", "-f", "-", stdin=yaml_stream(network))
+
+
+def run_page(cluster: Cluster, page: str, folder: Path) -> str:
+    """Runs the shell blocks of a page of the manual in *folder*, without those that install something. Returns what they print."""
+    programs = folder / "bin"
+    programs.mkdir()
+    ko, kubectl = shlex.join(ko_argv(cluster.plan)), shlex.join(cluster.kubectl_argv())
+    (programs / "kubectl").write_text(f'#!/bin/sh\nif [ "$1" = ko ]; then shift; exec {ko} "$@"; fi\nexec {kubectl} "$@"\n')
+    (programs / "kubectl").chmod(0o755)
+    (folder / "examples").symlink_to(ROOT / "examples")
+    steps = [block for block in readme.blocks(text(page), "sh") if not block.startswith("helm")]
+    script = re.sub(r"^! (.*)", r"if \1; then exit 1; fi", "\n".join(steps), flags=re.MULTILINE)  # -e ignores a negated command
+    return run(["env", f"--chdir={folder}", f"PATH={programs}:{os.environ['PATH']}", "bash", "-eu", "-c", script], timeout=900)
+
+
+@pytest.mark.alone
+@pytest.mark.on_demand
+def test_the_example_of_the_manual(cluster: Cluster, tmp_path: Path) -> None:
+    [policy] = readme.blocks(text("docs/domain-policies.md"), "yaml")
+    cluster.kubectl("apply", "-f", "-", stdin=policy)
+    try:
+        assert "ok" in run_page(cluster, "docs/domain-policies.md", tmp_path).splitlines()
+    finally:
+        cluster.kubectl("delete", "--ignore-not-found", "networkpolicy/only-example", "pod/client")
+
+
+@pytest.mark.alone
+@pytest.mark.on_demand
+def test_the_tutorial_locks_down_a_shop_without_a_failed_request(cluster: Cluster, tmp_path: Path) -> None:
+    said = run_page(cluster, "docs/lock-down.md", tmp_path)
+    print(said)
+    for verdict in ("audited", "dropped"):
+        [line] = [line for line in said.splitlines() if f"  {verdict}  " in line]
+        assert re.search(r"shop/frontend\S* -> tracker.example.org", line)
 
 
 def roll_out(cluster: Cluster, *daemon_sets: str) -> None:

@@ -32,7 +32,8 @@ async def serve(options: Options) -> None:
         tasks.create_task(events.run())
         await caches.watch(client, tasks)
         service = FqdnService(caches, options.limits, partial(events.warn, watched[0]), backup=False)
-        async with serving(options.port, service.problems, callers=Callers(client) if options.secure else None):
+        callers = Callers(client, open_probes=True) if options.secure else None
+        async with serving(options.port, service.problems, callers=callers):
             await service.run()
 
 

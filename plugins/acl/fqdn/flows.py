@@ -52,11 +52,13 @@ class Mark(NamedTuple):
 def marks(zone: int, address: str, rule: DomainRule, *, audit: bool) -> Iterator[Mark]:
     """Yields what makes *rule* apply to *address*. Ports are part of it, because a packet can carry the id of only one rule."""
     selector = Selector(zone, address, rule.tier, rule.priority, audit)
-    if not rule.ports:
-        yield Mark(selector, rule.id)
+    selectors = [] if rule.ports else [selector]
     for ports in rule.ports:
-        for bits in _masked(ports):
-            yield Mark(selector._replace(protocol=ports.protocol, ports=bits), rule.id)
+        selectors += [selector._replace(protocol=ports.protocol, ports=bits) for bits in _masked(ports)]
+    for one in selectors:
+        yield Mark(one, rule.id)
+        if audit:  # OVN enforces the policy before we hear of that. Until then this mark must not hide that of an enforced rule
+            yield Mark(one._replace(audit=False, priority=0), rule.id)
 
 
 class MarkFlows:

@@ -14,6 +14,7 @@ from ovnloom.plugins.node.plugin import NodePlugin
 from ovnloom.plugins.node.settings import NodeConfig
 from ovnloom.sandbox.internet import MANY
 from ovnloom.sdk import ClusterConfig
+from ovnloom.sdk.names import AUDIT
 from ovnloom.sdk.testing import pod
 from tests.agent.conftest import Bed, a_node, bed
 from tests.agent.node import sh
@@ -112,6 +113,19 @@ async def test_rules_follow_policies_and_labels(bed: Bed) -> None:
             await site.live.ovn.delete(NETWORK_POLICIES, name, "d")
         await site.show_objects()
         assert len(site.flows()) == 1
+
+
+async def test_what_was_resolved_during_an_audit_is_allowed_from_the_moment_it_ends(bed: Bed) -> None:
+    async with domains_site(bed) as site:
+        await site.start_service()
+        await site.apply(
+            policy("a.test:443", **{AUDIT: "true"}), policy("b.test", "enforced"), policy("b.test", **{AUDIT: "true"}, name="too")
+        )
+        [a] = await site.resolve("web", "a.test")
+        assert await site.reaches("web", "b.test")
+        assert not await site.connect("web", a), "an audited policy opens nothing"
+        await site.live.apply(policy("a.test:443", **{AUDIT: "false"}))  # the node has not heard of it
+        assert await site.connect("web", a)
 
 
 async def test_an_administrator_s_rules_come_first(bed: Bed) -> None:
