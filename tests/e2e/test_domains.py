@@ -13,12 +13,11 @@ from pathlib import Path
 
 import pytest
 
-from ovnloom.plugins.acl.model import EGRESS_DOMAINS
 from ovnloom.sandbox import internet
 from ovnloom.sandbox.cluster import ko_argv
 from ovnloom.sandbox.command import run
 from ovnloom.sdk import readme
-from ovnloom.sdk.names import IP_ADDRESS
+from ovnloom.sdk.names import EGRESS_DOMAINS, IP_ADDRESS
 from tests.conventions.repository import ROOT, text
 from tests.e2e.cluster import SYSTEM, TOOLS, Cluster, Json, Pod, pod_spec, subnet_spec, yaml_stream
 from tests.e2e.stream import Stream

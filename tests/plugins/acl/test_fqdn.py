@@ -9,7 +9,7 @@ from pydantic import ValidationError
 
 from ovnloom.plugins.acl.admin import ANPS
 from ovnloom.plugins.acl.fqdn.model import RULE_SETS, DomainRule
-from ovnloom.plugins.acl.model import EGRESS_DOMAINS, NETWORK_POLICIES
+from ovnloom.plugins.acl.model import NETWORK_POLICIES
 from ovnloom.plugins.acl.plugin import AclPlugin
 from ovnloom.plugins.acl.settings import AclConfig, FqdnConfig
 from ovnloom.plugins.node.plugin import NodePlugin
@@ -17,7 +17,7 @@ from ovnloom.plugins.node.settings import NodeConfig
 from ovnloom.plugins.subnet.plugin import SubnetPlugin
 from ovnloom.plugins.vpc.plugin import VpcPlugin
 from ovnloom.sdk import ClusterConfig
-from ovnloom.sdk.names import AUDIT
+from ovnloom.sdk.names import AUDIT, EGRESS_DOMAINS
 from ovnloom.sdk.testing import FakeCluster
 from tests.plugins.acl.words import admin_policy, namespace, network_policy, node, said
 from tests.plugins.service.words import service
