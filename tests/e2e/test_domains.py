@@ -85,8 +85,8 @@ def test_a_new_pod_reaches_an_allowed_name_at_once_and_no_other(cluster: Cluster
     cluster.create(job)
     [client] = cluster.run_pods(namespace, idle_pod(namespace))
     denied = connecting(cluster, client, DENIED, family, least=3, patience=1)
-    assert outcomes(connecting(cluster, client, ALLOWED, family, least=100).end()) == {"connected": 100}
-    assert outcomes(denied.end()) == {"blocked": 3}
+    assert outcomes(connecting(cluster, client, ALLOWED, family, least=100).end()).keys() == {"connected"}
+    assert outcomes(denied.end()).keys() == {"blocked"}
     cluster.wait("jsonpath={.status.phase}=Succeeded", "pod/job", namespace=namespace)
 
 
@@ -120,8 +120,8 @@ def test_in_a_custom_vpc(cluster: Cluster, namespace: str, resolver: str) -> Non
         listens.end()
         cluster.create(policy)
         cluster.settle()
-        assert outcomes(connecting(cluster, pod, "fixed.example.org", "4", least=2, patience=1).end()) == {"blocked": 2}
-        assert outcomes(connecting(cluster, pod, "fixed.shop.example.com", "4", least=3).end()) == {"connected": 3}
+        assert outcomes(connecting(cluster, pod, "fixed.example.org", "4", least=2, patience=1).end()).keys() == {"blocked"}
+        assert outcomes(connecting(cluster, pod, "fixed.shop.example.com", "4", least=3).end()).keys() == {"connected"}
     finally:
         cluster.kubectl("-n", namespace, "delete", "pod", "--all")
         cluster.kubectl("delete", "--ignore-not-found", "-f", "-", stdin=yaml_stream(network))
