@@ -95,19 +95,20 @@ def test_in_a_custom_vpc(cluster: Cluster, namespace: str, resolver: str) -> Non
     """The Vpc has no way out, so one of its own Pods has the address of the names that begin with ``fixed``."""
     if "4" not in cluster.families:
         pytest.skip("its Subnet is of IPv4")
+    subnet = f"{namespace}-pods"
     network = [
         {"apiVersion": "kubeovn.io/v1", "kind": "Vpc", "metadata": {"name": namespace}, "spec": {"namespaces": [namespace]}},
-        subnet_spec(namespace, "198.18.0.0/29", vpc=namespace, gateway="198.18.0.6", namespace=namespace),
+        subnet_spec(subnet, "198.18.0.0/29", vpc=namespace, gateway="198.18.0.6", namespace=namespace),
     ]
     client, policy = idle_pod(namespace), shop_only(namespace)
     if resolver == "VpcDns":
-        spec = {"vpc": namespace, "subnet": namespace, "replicas": 1}
+        spec = {"vpc": namespace, "subnet": subnet, "replicas": 1}
         network.insert(0, {"apiVersion": "kubeovn.io/v1", "kind": "VpcDns", "metadata": {"name": namespace}, "spec": spec})
         client["spec"] |= {"dnsPolicy": "None", "dnsConfig": {"nameservers": ["10.96.0.3"]}}
         del policy["spec"]["egress"][0]["to"]
     cluster.create(*network)
     try:
-        cluster.wait("condition=Ready", f"subnet/{namespace}")
+        cluster.wait("condition=Ready", f"subnet/{subnet}")
         serve = ("python3", "-m", "http.server", "80")
         server = pod_spec(namespace, "server", node="node1", image=TOOLS, command=serve, notes={IP_ADDRESS: "198.18.0.1"})
         cluster.run_pods(namespace, server)
