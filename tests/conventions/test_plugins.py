@@ -23,7 +23,7 @@ STANDARD = {
     "driver.py", "rbac.yaml", "admission.yaml", "manifests.yaml", "README.md", "INTERNALS.md", "crds",
 }  # fmt: skip
 PLUGINS = repository.plugins()
-FORMER_FORM = {"acl", "page"}  # their READMEs do not start with the example yet
+FORMER_FORM = {"page"}  # their READMEs do not start with the example yet
 LONGEST_INTRODUCTION = 90  # words
 every_plugin = pytest.mark.parametrize("name", PLUGINS)
 
