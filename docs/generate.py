@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """Writes the reference: ``sdk.md`` and ``sdk-advanced.md`` from the docstrings of ``ovnloom.sdk``, ``values.md`` from the chart,
-``kinds.md`` from the plugins' kinds, ``annotations.md`` from ``annotations.yaml``, the signatures in ``hooks.md``, and
-the router policies in ``routing.md`` from what plugins reserve.
+``kinds.md`` from the plugins' kinds, ``annotations.md`` from ``annotations.yaml``, the signatures in ``hooks.md``, the router
+policies in ``routing.md`` from what plugins reserve, and the titles in ``README.md`` from the pages.
 
 docs/generate.py           write
 docs/generate.py --check   exit 1 and name what is not current
@@ -36,6 +36,7 @@ from ovnloom.core.kube.cluster import Cluster  # noqa: E402
 from ovnloom.core.kube.fields import Field  # noqa: E402
 from ovnloom.core.kube.resource import Kind, Object  # noqa: E402
 from ovnloom.core.ovn import schema  # noqa: E402
+from ovnloom.sandbox.manual import contents  # noqa: E402
 from ovnloom.sdk import controller  # noqa: E402
 
 HEADER = "<!-- Written by docs/generate.py from docstrings: change them there. -->\n\n"
@@ -419,6 +420,16 @@ def routing_page() -> str:
     return re.sub(r"(?m)(^\| policy \|.*\n)+", lambda _: lines, (DOCS / "routing.md").read_text(), count=1)
 
 
+def index_page() -> str:
+    """The index as it is, with the title that each page has."""
+
+    def retitled(row: re.Match[str]) -> str:
+        page = DOCS / row["target"]
+        return row[0].replace(f"[{row['title']}]", f"[{contents.title_of(page)}]", 1) if page.is_file() else row[0]
+
+    return contents.ROW.sub(retitled, (DOCS / "README.md").read_text())
+
+
 PAGES = {
     "hooks.md": hooks_page,
     **{name: partial(sdk_page, name) for name in ("sdk.md", "sdk-advanced.md")},
@@ -426,6 +437,7 @@ PAGES = {
     "kinds.md": kind_reference.page,
     "annotations.md": annotation_reference.page,
     "routing.md": routing_page,
+    "README.md": index_page,  # last, because it has the titles of the others
 }
 
 
