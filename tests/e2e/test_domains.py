@@ -98,7 +98,7 @@ def test_in_a_custom_vpc(cluster: Cluster, namespace: str, resolver: str) -> Non
     subnet = f"{namespace}-pods"
     network = [
         {"apiVersion": "kubeovn.io/v1", "kind": "Vpc", "metadata": {"name": namespace}, "spec": {"namespaces": [namespace]}},
-        subnet_spec(subnet, "198.18.0.0/29", vpc=namespace, gateway="198.18.0.6", namespace=namespace),
+        subnet_spec(subnet, "198.18.0.0/29", vpc=namespace, gateway="198.18.0.6", excludeIps=["198.18.0.1"], namespace=namespace),
     ]
     client, policy = idle_pod(namespace), shop_only(namespace)
     if resolver == "VpcDns":
