@@ -88,13 +88,16 @@ async def test_an_audited_policy_drops_nothing_and_flows_say_what_it_would(bed: 
 async def test_an_audited_policy_opens_nothing(bed: Bed) -> None:
     async with observed(bed) as seen:
         db = seen.live.address("db")
+        would = "would be dropped by AdminNetworkPolicy trial spec.ingress[1]"
+        await seen.apply(admin_policy("trial", AUDITED, priority=1, ingress=[admin_rule("Allow", 23), admin_rule("Deny", 25)]))
+        await seen.expect("web", db, 25, f"audited d/web -> d/db 25/udp {would}")
+        assert await arrivals(seen, db, 24) == 1  # no rule has a verdict for the copy
+
         await seen.apply(admin_policy(ingress=[admin_rule("Deny", 23)]), network_policy("all", "d", AUDITED, ingress=[{}]))
         await seen.expect("web", db, 23, "dropped d/web -> d/db 23/udp AdminNetworkPolicy strict spec.ingress[0]")
         assert [await arrivals(seen, db, port) for port in (23, 24)] == [0, 1]
 
         await seen.apply(network_policy("few", "d", ingress=[{"ports": [{"protocol": "UDP", "port": 25}]}]))
-        await seen.apply(admin_policy("trial", AUDITED, priority=1, ingress=[admin_rule("Allow", 23), admin_rule("Deny", 25)]))
-        would = "would be dropped by AdminNetworkPolicy trial spec.ingress[1]"
         await seen.expect("web", db, 25, f"audited d/web -> d/db 25/udp {would}")
         assert [await arrivals(seen, db, port) for port in (23, 24, 25)] == [0, 0, 1]
 
