@@ -11,6 +11,7 @@ import structlog
 
 from ovnloom.plugins.flows.model import Rule
 from ovnloom.sdk import ovn
+from ovnloom.sdk.pipeline.releases import IN_AUDIT_PASS
 
 log = structlog.get_logger()
 
@@ -26,6 +27,11 @@ _KINDS = {  # by the key in external_ids of a port group that names its object
 }
 _RULE = re.compile(r"\w+/[^/]+/(\w+)/(?:IPv\d/)?(\d+)")  # the name of an ACL: np/web.shop/ingress/IPv4/0
 _EXEMPTION = re.compile(r"\^internal_ips|flags\.loopback")  # ACLs of Subnets that nobody wrote
+
+
+def _is_known_by_label(acl: Mapping[str, Any]) -> bool:
+    """Says whether *acl* allows a DNS name. Real packets also carry the label of an audited one, which has not decided."""
+    return bool(acl["label"]) and "domain" in acl["external_ids"] and not acl["match"].endswith(IN_AUDIT_PASS)
 
 
 class Rules:
@@ -75,7 +81,7 @@ class Rules:
         self._known.clear()
         if "ACL" in tables:
             self._rows = {uuid[:8]: row for table in ("ACL", "Logical_Router_Policy") for uuid, row in tables[table].items()}
-            self._labelled = {row["label"]: row for row in tables["ACL"].values() if row["label"] and "domain" in row["external_ids"]}
+            self._labelled = {row["label"]: row for row in tables["ACL"].values() if _is_known_by_label(row)}
             self._groups = {row["name"]: row["external_ids"] for row in tables["Port_Group"].values()}
         else:
             self._hints = {int(uuid[:8], 16): row["external_ids"].get("stage-hint", "") for uuid, row in tables["Logical_Flow"].items()}
