@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Iterable, Iterator, Mapping, Sequence
+from dataclasses import replace
 
 import msgspec
 
@@ -30,17 +31,19 @@ from ovnloom.core.kube.reflector import PAGE_SIZE
 from ovnloom.core.kube.resource import Kind, Object
 from ovnloom.core.kube.wire import decode, decode_page
 from ovnloom.core.plugin_host.plugins import PluginSet
+from ovnloom.sdk.names import AUDIT
 from ovnloom.sdk.simulation.dry_run import DryRun
 from ovnloom.sdk.simulation.memory import Database
 
 SMALL = 500  # ports. With fewer, the whole cluster is read about as fast
 MAX_SHARE = 0.5  # of all ports. An excerpt with more saves too little
+POLICIES = "networkpolicies.networking.k8s.io"
 BY_NAMESPACE = frozenset(
     (
         PODS.resource,
         "deployments.apps",
         "endpointslices.discovery.k8s.io",
-        "networkpolicies.networking.k8s.io",
+        POLICIES,
         "statefulsets.apps",
         "virtualmachineinstancemigrations.kubevirt.io",
         "virtualmachineinstances.kubevirt.io",
@@ -82,6 +85,7 @@ class Excerpt:
         # what the first trace would show to be missing
         await self.add(self._namespaces_with(self._addresses_of_ends(asked)))
         await self.add(self._tracking_namespaces(self._switches_of_ends(asked)))
+        await self.add(await self._namespaces_with_policies())
 
     async def add(self, namespaces: Iterable[str]) -> bool:
         """Reads the objects of *namespaces*. Returns whether one of them is new."""
@@ -153,6 +157,14 @@ class Excerpt:
                 if choices and not any(choice <= self.namespaces for choice in choices):
                     namespaces |= min(choices, key=sorted)
         return namespaces
+
+    async def _namespaces_with_policies(self) -> set[str]:
+        """Returns one with an enforced policy and one with an audited one, where needed: Subnets and nodes have rows while any exists."""
+        by_mode: dict[bool, set[str]] = {}
+        for policy in await self._list(replace(self._kinds[POLICIES], struct=Object)) if POLICIES in self._kinds else ():
+            is_audited = policy.metadata.annotations.get(AUDIT) == "true"
+            by_mode.setdefault(is_audited, set()).add(policy.metadata.namespace)
+        return {min(namespaces) for namespaces in by_mode.values() if namespaces.isdisjoint(self.namespaces)}
 
     async def _namespaces_at_nodes(self, destinations: Iterable[tuple[Address, int]]) -> set[str]:
         """Returns those that have one of *destinations* as a NodePort or a host port."""

@@ -106,6 +106,7 @@ def tenants() -> list[Json]:
         only_from("db", "web"),
         only_from("seven", "six"),
         only_from("guarded", "plain"),
+        *exposed("default", 1, "192.0.2.1"),
         *exposed("db", 11, "10.16.0.11"),
         egress.namespace("front"),
         *exposed("front", 12, "10.16.0.10", "10.16.0.11"),  # its endpoints are in other Namespaces
@@ -242,6 +243,8 @@ BY_EXCERPT = {  # with the verdict, or a part of the error
     f"{FAR} node/n2:30012": "allowed",
     f"{FAR} node/n1:81": "allowed",
     "web/app node/n2:10250": "allowed",
+    "out/app node/n1:10250": "allowed",  # rules that exist only while some Namespace has a policy
+    "node/n1 out/app:8080": "allowed",
     f"web/app {FAR}:443": "allowed",
     f"out/app {FAR}:443": "allowed",
     "desk/app web/app:8080": "allowed",
