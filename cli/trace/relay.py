@@ -4,10 +4,9 @@ from __future__ import annotations
 
 import asyncio
 import tempfile
-from collections.abc import AsyncIterator, Iterator, Mapping, Sequence
+from collections.abc import AsyncIterator, Mapping, Sequence
 from contextlib import asynccontextmanager, suppress
 from functools import partial
-from itertools import cycle
 from typing import Any, TypeAlias
 
 from ovnloom.core.ovn.jsonrpc import READ, BadMessage, Frames
@@ -25,19 +24,18 @@ async def relayed(remote: str, tls: Tls | None, conditions: Conditions, parent: 
     """
     with tempfile.TemporaryDirectory(prefix="ovnloom-", dir=parent) as folder:
         path = f"{folder}/db.sock"
-        serve = partial(_relay, cycle(endpoints(remote)), tls, conditions)
+        serve = partial(_relay, remote, tls, conditions)
         async with await asyncio.start_unix_server(serve, path):
             yield f"unix:{path}"
 
 
 async def _relay(
-    servers: Iterator[str], tls: Tls | None, conditions: Conditions, from_client: asyncio.StreamReader, to_client: asyncio.StreamWriter
+    remote: str, tls: Tls | None, conditions: Conditions, from_client: asyncio.StreamReader, to_client: asyncio.StreamWriter
 ) -> None:
-    """Serves one connection. If the server fails, the program connects again and gets the next one."""
+    """Serves one connection. If anything fails it is closed, and the program says so."""
     try:
-        with suppress(OSError, TimeoutError, BadMessage):
-            async with asyncio.timeout(TIMEOUT):
-                from_server, to_server = await connect(next(servers), tls)
+        with suppress(OSError, BadMessage):
+            from_server, to_server = await _connect(remote, tls)
             answering = asyncio.create_task(_pass_answers(from_server, to_client))
             try:
                 await _pass_requests(from_client, to_server, conditions)
@@ -46,6 +44,15 @@ async def _relay(
                 to_server.close()
     finally:
         to_client.close()
+
+
+async def _connect(remote: str, tls: Tls | None) -> tuple[asyncio.StreamReader, asyncio.StreamWriter]:
+    """Connects to the first server that answers. Raises ``ConnectionError``."""
+    for endpoint in endpoints(remote):
+        with suppress(OSError):
+            async with asyncio.timeout(TIMEOUT):
+                return await connect(endpoint, tls)
+    raise ConnectionError(f"no server of {remote} answers")
 
 
 async def _pass_requests(from_client: asyncio.StreamReader, to_server: asyncio.StreamWriter, conditions: Conditions) -> None:

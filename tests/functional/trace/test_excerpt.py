@@ -17,6 +17,7 @@ from ovnloom.cli.trace.comparison import Tracer
 from ovnloom.cli.trace.ends import TraceRequest
 from ovnloom.cli.trace.live import Database
 from ovnloom.cli.trace.network import LogicalNetwork
+from ovnloom.cli.trace.northbound import Northbound
 from ovnloom.cli.trace.question import Resolver
 from ovnloom.cli.trace.relay import Conditions
 from ovnloom.cli.trace.southbound import SouthboundExcerpt
@@ -30,7 +31,9 @@ from ovnloom.core.plugin_host.plugins import CONTROLLER
 from ovnloom.sdk.simulation.api import serving
 from ovnloom.sdk.simulation.dry_run import DryRun
 from ovnloom.sdk.testing import pod
-from tests.functional.ovn_server import Ovn
+from tests.functional.ovn.test_tls import _certificates
+from tests.functional.ovn_server import DATABASES, Ovn
+from tests.functional.ports import free_port
 from tests.functional.service.bridge import Bridge
 from tests.functional.trace.whole import with_whole_southbound
 from tests.plugins.acl.words import network_policy
@@ -311,3 +314,22 @@ async def test_a_policy_that_was_left_out_is_named_if_its_row_decides(rig: Rig) 
 async def test_without_a_folder_for_the_relay_ovn_trace_reads_everything(rig: Rig) -> None:
     rig.southbound = replace(rig.southbound, folder="/nonexistent")
     assert (await rig.trace("web/app db/app:8080"))["agree"] and rig.read.whole
+
+
+async def test_through_a_read_only_relay_with_tls_whose_neighbour_is_down(rig: Rig) -> None:
+    """That is how the page reads the databases."""
+    ovn, port = rig.bridge.ovn, free_port()
+    tls = _certificates(ovn, "readers")
+    databases = {name: {"service-model": "relay", "source": {ovn.remote(short): {}}} for short, name in DATABASES.items()}
+    (ovn.home / "reader.json").write_text(json.dumps({"remotes": {f"pssl:{port}:127.0.0.1": {"read-only": True}}, "databases": databases}))
+    keys = (f"--private-key={tls.key}", f"--certificate={tls.certificate}", f"--ca-cert={tls.ca}")
+    ovn.spawn("reader", "ovsdb-server", *keys, f"--unixctl={ovn.home}/reader.ctl", f"--config-file={ovn.home}/reader.json")
+    remote = f"{ovn.remote('down')},ssl:127.0.0.1:{port}"
+    for name in DATABASES.values():
+        ovn.run("ovsdb-client", *keys, "--timeout=60", "wait", f"ssl:127.0.0.1:{port}", name, "connected")
+    rig.southbound = replace(rig.southbound, remote=remote, tls=tls)
+    assert (await rig.trace("six/app svc/db/app"))["agree"] and not rig.read.whole
+    northbound = Northbound(remote, tls)
+    await northbound.read_ports()
+    await northbound.read_other_tables()
+    assert len((await northbound.copy(northbound.ports)).table("Logical_Switch_Port")) == len(rig.bridge.world.rows("Logical_Switch_Port"))
