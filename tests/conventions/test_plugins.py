@@ -23,7 +23,6 @@ STANDARD = {
     "driver.py", "rbac.yaml", "admission.yaml", "manifests.yaml", "README.md", "INTERNALS.md", "crds",
 }  # fmt: skip
 PLUGINS = repository.plugins()
-FORMER_FORM = {"page"}  # their READMEs do not start with the example yet
 LONGEST_INTRODUCTION = 90  # words
 every_plugin = pytest.mark.parametrize("name", PLUGINS)
 
@@ -88,7 +87,7 @@ def test_files(name: str) -> None:
     assert ("settings.py" in held) == has_settings
 
 
-@pytest.mark.parametrize("name", [name for name in PLUGINS if name not in FORMER_FORM])
+@every_plugin
 def test_the_readme_is_a_page_for_users(name: str) -> None:
     """The rules for all plugins ask less: they accept the form of 0.3, and rows in the README."""
     text = repository.text(f"plugins/{name}/README.md")
