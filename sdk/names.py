@@ -114,6 +114,7 @@ SUBMARINER_GATEWAY = "submariner.io/gateway"  # a label of Nodes
 ASSIGNED_IPS = "ovnloom.io/assigned-ips"
 COREFILE, COREFILE_DIGEST = "ovnloom.io/corefile", "ovnloom.io/corefile-digest"  # on the Pods of a DNS server that the controller runs
 FRR_CONFIG, VNI = "ovnloom.io/frr-config", "ovnloom.io/vni"  # on Pods that the controller runs and that speak BGP
+MIGRATION_UID = "kubevirt.io/migrationJobUID"  # a label of the Pod into which a virtual machine migrates
 PORT_NETWORK = "ovnloom-network"  # in ``external_ids`` of a Pod's secondary interface in Open vSwitch: its provider
 # whom a pod sees that reached itself through a Service: balancers write it, and whoever shuts pods off lets it in
 HAIRPIN_IPS = {"ip4": "169.254.42.1", "ip6": "fdc7:6f76:6e6c::1"}
@@ -220,6 +221,7 @@ __all__ = [
     "MAC_ADDRESS",
     "MANAGED_BY",
     "MAY_ROUTE",
+    "MIGRATION_UID",
     "NEIGHBOUR_REPLY_MARK",
     "NEIGHBOUR_REQUEST_MARK",
     "NETWORKS",

@@ -19,6 +19,7 @@ from ovnloom.sdk.pipeline import releases as ovn
 START, _END = ovn.AUDIT_TABLES
 _COOKIE = 0x6F766E6C6F6F6D16  # of the flows for single ports
 _VERDICTS = (ovn.ALLOWED, ovn.DROPPED, ovn.REJECTED)
+_OF_ONE_EVALUATION = sum(_VERDICTS) | sum(ovn.DOMAINS_LOOKED_UP.values()) | 0b11 << ovn.ACL_TIER_SHIFT  # bits that the copy begins without
 _BEFORE_VERDICTS, _AFTER_TIERS = 0xFFFF, 1  # priorities in a stage where OVN acts on the verdict, or goes on to the next tier
 
 
@@ -99,8 +100,8 @@ class AuditedPorts:
             openflow.push(ovn.SCRATCH),
             openflow.push(ovn.OBSERVATION_POINT),
             openflow.set_field(ovn.OBSERVATION_POINT, 0),
-            openflow.set_field(ovn.STAGE_BITS, Bits(ovn.AUDIT_PASS, ovn.AUDIT_PASS | sum(ovn.DOMAINS_LOOKED_UP.values()))),
-            openflow.set_field(ovn.ACL_VERDICT, Bits(0, sum(_VERDICTS) | 0b11 << ovn.ACL_TIER_SHIFT)),
+            openflow.set_field(ovn.STAGE_BITS, Bits(ovn.AUDIT_PASS, ovn.AUDIT_PASS)),
+            openflow.set_field(ovn.ACL_VERDICT, Bits(0, _OF_ONE_EVALUATION)),
             openflow.resubmit(self._pipeline.table(port.side.evaluation)),
         ]
         return Flow(_COOKIE, 1, match, openflow.clone(b"".join(actions)), START)

@@ -12,7 +12,6 @@ from ovnloom.sdk import Fields, Kind, Object
 
 GROUP = "kubevirt.io"
 MIGRATION_JOB = f"{GROUP}/migrationJobName"  # an annotation of the pod that a virtual machine migrates to
-MIGRATION_UID = f"{GROUP}/migrationJobUID"  # a label of that pod
 
 
 class VirtualMachineStatus(Fields):

@@ -10,10 +10,10 @@ from collections.abc import Iterable, Iterator, Sequence
 
 from msgspec.structs import replace
 
-from ovnloom.plugins.subnet.kubevirt import INSTANCES, MIGRATION_UID, MIGRATIONS, VIRTUAL_MACHINES, Instance, Migration, MigrationState
+from ovnloom.plugins.subnet.kubevirt import INSTANCES, MIGRATIONS, VIRTUAL_MACHINES, Instance, Migration, MigrationState
 from ovnloom.sdk import IPS, PODS, AddressLease, AddressRequest, Invalid, Pod, View, older_first
 from ovnloom.sdk.attachments import attachments, recorded_providers
-from ovnloom.sdk.names import MAC_ADDRESS, MACHINE_PODS, machine_of, pod_or_vm_uid, pod_port, port_of
+from ovnloom.sdk.names import MAC_ADDRESS, MACHINE_PODS, MIGRATION_UID, machine_of, pod_or_vm_uid, pod_port, port_of
 
 INDEX = "machine"  # of pods
 NOT_MACHINE_POD = "NotPodOfVirtualMachine"  # reason of Events

@@ -2,9 +2,9 @@
 
 from __future__ import annotations
 
-from ovnloom.plugins.subnet.kubevirt import INSTANCES, MIGRATION_UID
+from ovnloom.plugins.subnet.kubevirt import INSTANCES
 from ovnloom.sdk import Pod, Subnet, View
-from ovnloom.sdk.names import ALLOCATED, machine_of
+from ovnloom.sdk.names import ALLOCATED, MIGRATION_UID, machine_of
 
 
 def warn_of_broken_connections(pod: Pod, subnet: Subnet, router: str, view: View) -> None:

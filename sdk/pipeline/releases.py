@@ -183,10 +183,12 @@ HAIRPIN = 1 << 6
 DROP_IF_DENIED = 1 << 9
 BLOCK_IF_DENIED = 1 << 10  # also marks the connection
 HAIRPIN_REPLY = 1 << 12
-DOMAINS_LOOKED_UP = {1: 1 << 28, 2: 1 << 29, 3: 1 << 30}  # ours, by the tier of ACLs
 AUDIT_PASS = 1 << 31  # ours: a copy of a packet, for which audited policies count
 AUDIT_FLAG = "reg0[31]"  # the same in the match of an ACL
 IN_AUDIT_PASS, OUTSIDE_AUDIT_PASS = f"{AUDIT_FLAG} == 1", f"{AUDIT_FLAG} == 0"
+
+# In ACL_VERDICT
+DOMAINS_LOOKED_UP = {1: 1 << 24, 2: 1 << 25, 3: 1 << 26}  # ours, by the tier of ACLs
 
 # In SESSION_BITS
 KNOWN_SESSION = 1 << 6

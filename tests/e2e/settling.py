@@ -42,6 +42,24 @@ def wait_for_flows(cluster: Cluster) -> None:
     cluster.eventually(partial(_flows_are_installed, cluster), "the flows of all nodes")
 
 
+def wait_for_bfd(cluster: Cluster) -> None:
+    """Waits until the nodes monitor each other, as they do for a Subnet with several gateways. Until then a gateway may serve for another.
+
+    Call it after ``settle``, and only while all nodes are up.
+    """
+    for node in cluster.plan.nodes:
+        cluster.eventually(partial(_bfd_is_up, cluster, node), f"the BFD sessions of {node}")
+    settle(cluster)
+
+
+def _bfd_is_up(cluster: Cluster, node: str) -> bool:
+    [switch] = cluster.all("pod", SYSTEM, "--selector=app=ovs", f"--field-selector=spec.nodeName={node},status.phase=Running")
+    find = ("ovs-vsctl", "--bare", "--columns=name", "find", "Interface", "bfd:enable=true")
+    monitored = cluster.in_container(switch, *find).split()
+    alive = cluster.in_container(switch, *find, "bfd_status:forwarding=true").split()
+    return set(monitored) == set(alive)
+
+
 def _sync_controller(cluster: Cluster) -> None:
     def synced() -> bool:
         leader = cluster.get("lease", "kube-ovn-controller", SYSTEM)["spec"].get("holderIdentity")

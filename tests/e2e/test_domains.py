@@ -5,7 +5,6 @@ from __future__ import annotations
 import os
 import re
 import shlex
-import signal
 from collections import Counter
 from collections.abc import Callable, Iterator
 from functools import partial
@@ -52,7 +51,7 @@ def the_internet(cluster: Cluster) -> Iterator[None]:
     server = Stream(internet.argv(cluster.plan))
     assert "serve HTTP" in server.next_line()
     yield
-    server.process.send_signal(signal.SIGINT)
+    server.process.terminate()
     server.end()
 
 

@@ -16,6 +16,7 @@ import pytest
 from ovnloom.sandbox.plan import OUTSIDE, management, management6
 from tests.e2e.cluster import TOOLS, Cluster, Pod, curl, namespace_spec, pod_spec, subnet_spec
 from tests.e2e.power import freeze, power_off, power_on, thaw
+from tests.e2e.settling import wait_for_bfd
 from tests.e2e.stream import Stream
 from tests.thorough import sample
 
@@ -203,6 +204,7 @@ def test_all_gateways_have_their_share_and_may_change_while_a_pod_talks(
     both = [cluster.node_address(node, first_family) for node in ("node1", "node2")]
     change(cluster, gatewayType="centralized", gatewayNode="node1,node2", enableEcmp=True)
     cluster.settle()
+    wait_for_bfd(cluster)
     assert set(cluster.answers(pod, curl(outside(first_family), WEB), times=24)) == set(both)
     change(cluster, gatewayType="centralized", gatewayNode="node1")
     expect(cluster, pod, both[0])
@@ -223,6 +225,8 @@ def test_when_a_gateway_dies_the_next_one_serves(cluster: Cluster, pod: Pod, rec
     change(cluster, gatewayType="centralized", gatewayNode=dying)
     cluster.wait(f"jsonpath={{.status.activateGateway}}={dying}", f"subnet/{SUBNET}")  # it keeps that
     change(cluster, gatewayType="centralized", gatewayNode=f"{next_one},{dying}")
+    cluster.settle()
+    wait_for_bfd(cluster)
     for each in cluster.families:
         expect(cluster, pod, cluster.node_address(dying, each))
     receiving = Stream(cluster.outside_argv(sys.executable, "-c", RECEIVE, str(WEB)))

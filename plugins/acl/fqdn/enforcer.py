@@ -32,6 +32,11 @@ class Enforcer:
         self.expire()
         journal.replace(cache.records())
 
+    @property
+    def restricted_ports(self) -> set[str]:
+        """The names of the ports that have rules."""
+        return {port.name for port in self._ports.values() if port.rules}
+
     def install(self, write: Callable[[bytes], None]) -> None:
         """Writes all flows, in place of those of an earlier process. The one that diverts responses cannot wait for the rest."""
         write(flows.set_meter(0) + openflow.add(flows.shared_flow(self._pipeline)))

@@ -119,12 +119,12 @@ def port_flows(pipeline: Pipeline, zone: int, tiers: Iterable[int]) -> Iterator[
     table = pipeline.table("ls_in_acl_after_lb_eval")
     for tier in tiers:
         done = ovn.DOMAINS_LOOKED_UP[tier]
-        request: Match = {**port, **_in_tier(tier), ovn.STAGE_BITS: Bits(0, done), "ct_state": Bits(0, _REPLY)}
+        request: Match = {**port, **_in_tier(tier, unset=done), "ct_state": Bits(0, _REPLY)}
         for ethertype, destination in _FAMILIES.values():
             # Reading the address makes the datapath cache verdicts for this address alone. A cached drop for a whole
             # prefix would still apply for some milliseconds after one of its addresses is allowed.
             actions = openflow.push(destination) + openflow.pop(destination)
-            actions += openflow.set_field(ovn.STAGE_BITS, Bits(done, done))
+            actions += openflow.set_field(ovn.ACL_VERDICT, Bits(done, done))
             actions += openflow.resubmit(ovn.DOMAINS_TABLE) + openflow.resubmit(table)
             yield Flow(COOKIE, _HIGHEST_PRIORITY, {**request, "eth_type": ethertype}, actions, table)
 
@@ -159,8 +159,9 @@ def _divert(zone: int) -> bytes:
     return openflow.controller(CONTROLLER_ID, _FIRST_METER + zone, _WHOLE_FRAME)
 
 
-def _in_tier(tier: int) -> Match:
-    return {ovn.ACL_VERDICT: Bits(tier << ovn.ACL_TIER_SHIFT, 0b11 << ovn.ACL_TIER_SHIFT)}
+def _in_tier(tier: int, unset: int = 0) -> Match:
+    """Returns the match for the evaluation of *tier*. The bits *unset* of the same register must be zero."""
+    return {ovn.ACL_VERDICT: Bits(tier << ovn.ACL_TIER_SHIFT, 0b11 << ovn.ACL_TIER_SHIFT | unset)}
 
 
 def _mark_flow(selector: Selector, rule_id: int) -> Flow:

@@ -26,6 +26,7 @@ from ovnloom.plugins.acl.fqdn.ports import COLUMNS, Port, Tables, local_ports
 from ovnloom.sdk import Kind, Object, flow_monitor, openflow, ovn
 from ovnloom.sdk.flow_monitor import Send, Update
 from ovnloom.sdk.kubernetes import NAMESPACES, Caches
+from ovnloom.sdk.names import MIGRATION_UID
 from ovnloom.sdk.node import BRIDGE
 from ovnloom.sdk.pipeline import Pipeline, PipelineWatch, Unsupported
 
@@ -157,7 +158,11 @@ class FqdnService:
 
     def _update_ports(self, enforcer: Enforcer) -> None:
         self._ports_outdated.clear()
-        self._write(enforcer.set_ports(self._ports()))
+        ports, before = self._ports(), enforcer.restricted_ports
+        self._write(enforcer.set_ports(ports))
+        for port in ports:
+            if port.rules and port.name not in before:
+                self._warn_of_migration(port)
 
     def _ports(self) -> list[Port]:
         return list(local_ports(self._switch, self._pods, self._caches[NAMESPACES], self._caches[RULE_SETS].all()))
@@ -199,6 +204,15 @@ class FqdnService:
         """Without a connection they are dropped, because the next one begins with all flows."""
         if messages and self._writer and not self._writer.is_closing():
             self._writer.write(messages)
+
+    def _warn_of_migration(self, port: Port) -> None:
+        pod = self._pods.get(port.namespace, port.pod)
+        if pod and MIGRATION_UID in pod.metadata.labels:
+            message = (
+                "a policy allows this virtual machine DNS names, and their addresses do not follow a live migration; "
+                "its connections to them stall until it resolves the names again (domains-migration in docs/limitations.md)"
+            )
+            self._warn(pod, message=message, reason="AddressesNotMigrated")
 
     def _evicted(self, port: Port) -> None:
         EVICTIONS.inc()

@@ -185,14 +185,44 @@ async def test_no_response_is_lost_when_another_process_takes_over(bed: Bed) -> 
         assert await site.connect("web", earlier)
 
 
+async def test_a_response_passes_unread_while_the_flows_are_gone(bed: Bed) -> None:
+    """The limitation ``domains-flow-replacement``. Here the service waits, where it otherwise takes some milliseconds."""
+    async with domains_site(bed) as site:
+        _, running = await site.start_service()
+        await site.apply(policy("*.test"))
+        running.cancel()
+        site.node.stop("ovn-controller")
+        site.live.ovn.ovn.start_controller()
+        await eventually(lambda: not site.flows())
+        await site.live.settled()
+        [address] = await site.resolve("web", "a.test")
+        await site.start_service()
+        await eventually(site.flows)
+        await site.live.settled()
+        assert not await site.connect("web", address)
+        assert await site.reaches("web", "a.test")
+
+
+async def test_a_machine_that_migrates_here_is_told_that_its_addresses_do_not(bed: Bed) -> None:
+    """The limitation ``domains-migration``."""
+    async with domains_site(bed) as site:
+        await site.start_service()
+        await site.apply(policy("*.test"))
+        [address] = await site.resolve("web", "a.test")
+        await site.apply(pod("target", "d", "node1", labels={"app": "web", "kubevirt.io/migrationJobUID": "1"}))
+        assert site.events == [("target", "AddressesNotMigrated")]
+        assert not await site.connect("target", address)
+
+
 async def test_its_flows_return_after_a_wipe_and_go_when_it_is_turned_off(bed: Bed) -> None:
     async with domains_site(bed) as site:
         _, running = await site.start_service()
         await site.apply(policy("*.test"))
         [address] = await site.resolve("web", "a.test")
         installed = len(site.flows())
-        ours = "cookie=0x6f766e6c6f6f6d10/0xfffffffffffffff0"
-        site.node.run("ovs-ofctl", "-OOpenFlow15", "del-flows", f"unix:{site.node.home}/br-int.mgmt", ours)
+        site.node.stop("ovn-controller")
+        site.live.ovn.ovn.start_controller()
+        await site.live.settled()
         await eventually(lambda: len(site.flows()) == installed)
         await site.live.settled()
         assert await site.connect("web", address)
