@@ -9,7 +9,7 @@ from ovnloom.cli.kubectl_ko.cluster import WRONG_PLACE, Cluster, Pod
 from ovnloom.cli.kubectl_ko.errors import CommandError, UsageError
 
 PARTS = ("ovn-central", "ovs-ovn", "kube-ovn-controller", "kube-ovn-cni", "kube-ovn-pinger", "kube-ovn-monitor")
-OPTIONAL_PARTS = ("ovn-reader", "kube-ovn-flows", "kube-ovn-page")
+OPTIONAL_PARTS = ("ovn-reader", "kube-ovn-fqdn", "kube-ovn-flows", "kube-ovn-page")
 
 
 def reload(cluster: Cluster, words: list[str]) -> None:
