@@ -12,6 +12,7 @@ from ovnloom.plugins.acl.fqdn.cache import AddressCache
 from ovnloom.plugins.acl.fqdn.journal import Journal
 from ovnloom.plugins.acl.fqdn.packets import OutOfOrderError, Reassembler
 from ovnloom.plugins.acl.fqdn.ports import Port
+from ovnloom.plugins.acl.fqdn.shares import CpuShares
 from ovnloom.sdk import dns, frames, openflow
 from ovnloom.sdk.pipeline import Pipeline
 
@@ -20,10 +21,16 @@ _SMALL_JOURNAL = 10_000  # lines
 
 
 class Enforcer:
-    """Its methods return OpenFlow messages for one connection, on which the switch applies them in order."""
+    """Its methods return OpenFlow messages for one connection, on which the switch applies them in order.
 
-    def __init__(self, pipeline: Pipeline, cache: AddressCache, journal: Journal, ports: Iterable[Port]) -> None:
-        self._pipeline, self._cache, self._journal = pipeline, cache, journal
+    *throttled* is called for each packet that is dropped because its Namespace has had its share of CPU time.
+    """
+
+    def __init__(
+        self, pipeline: Pipeline, cache: AddressCache, journal: Journal, ports: Iterable[Port], throttled: Callable[[Port], None]
+    ) -> None:
+        self._pipeline, self._cache, self._journal, self._throttled = pipeline, cache, journal, throttled
+        self._shares = CpuShares()
         self._ports: Mapping[int, Port] = {}  # by zone
         self._reassemblers: dict[str, Reassembler] = {}  # by port
         self.set_ports(ports)
@@ -52,6 +59,7 @@ class Enforcer:
         by_name = {port.name: port for port in ports}
         self._ports = {port.zone: port for port in by_name.values()}
         self._reassemblers = {name: kept for name, kept in self._reassemblers.items() if name in by_name}
+        self._shares.keep({port.namespace for port in by_name.values()})
         self._cache.set_ports(by_name)
         after = _tiers_by_zone(self._ports)
 
@@ -71,6 +79,13 @@ class Enforcer:
         port = self._ports.get(flows.zone_of(metadata))
         if port is None:
             return flows.delivery(self._pipeline, metadata, frame)
+        if self._shares.is_used_up(port.namespace):
+            self._throttled(port)
+            return b""
+        with self._shares.charged_to(port.namespace):
+            return self._deliver_to(port, metadata, frame)
+
+    def _deliver_to(self, port: Port, metadata: Mapping[str, int], frame: bytes) -> bytes:
         try:
             responses = self._reassemblers.setdefault(port.name, Reassembler()).messages(frame)
         except OutOfOrderError:  # the resolver sends it again

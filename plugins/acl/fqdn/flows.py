@@ -19,7 +19,7 @@ from ovnloom.sdk.pipeline import Pipeline
 from ovnloom.sdk.pipeline import releases as ovn
 
 CONTROLLER_ID = 0x6F64
-RATE, BURST = 2500, 500  # responses a second for each Pod. The switch queues 1,024 for all controllers
+RATE, BURST = 1500, 500  # responses a second for each Pod. The switch queues 1,024 for all controllers
 COOKIE, SHARED_COOKIE = 0x6F766E6C6F6F6D10, 0x6F766E6C6F6F6D11
 _FIRST_METER = 0x6F640000  # plus the zone
 _WHOLE_FRAME, _HIGHEST_PRIORITY, _ZONE_MASK = 0xFFFF, 0xFFFF, 0xFFFF

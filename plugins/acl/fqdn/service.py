@@ -35,11 +35,24 @@ log = structlog.get_logger()
 SWITCH_FOLDER, OVN_FOLDER = Path("/run/openvswitch"), Path("/run/ovn")
 ACTIVE = Gauge("ovnloom_fqdn_active", "1 in the process of a node that delivers DNS responses.")
 EVICTIONS = Counter("ovnloom_fqdn_evictions_total", "Addresses that were removed early, because their Namespace was at its limit.")
+THROTTLED = Counter("ovnloom_fqdn_throttled_total", "Packets that were dropped, because their Namespace had used its share of CPU time.")
 _STATE = "fqdn"  # a folder beside the switch's sockets
 _REPLAY_SECONDS, _REPLAY_PACKETS = 1.0, 500  # what a standby keeps, in case the active process has died before it delivered them
 _EXPIRY_STEPS = 10  # addresses are removed in batches, so many in the time of minTtl
 _RECONNECT = 0.2  # seconds
 _METER_EXISTS = bytes.fromhex("000c0001")
+_NOT_MIGRATED = (
+    "a policy allows this virtual machine DNS names, and their addresses do not follow a live migration; "
+    "its connections to them stall until it resolves the names again (domains-migration in docs/limitations.md)"
+)
+_TOO_MANY = (
+    "the Pods of its Namespace on this node have resolved more than {} addresses of domains in policies, "
+    "so the oldest expire early; an administrator can raise fqdn.maxAddresses of the plugin acl"
+)
+_THROTTLED = (
+    "the Pods of its Namespace on this node get more DNS responses than can be read for policies by DNS name, "
+    "so some are dropped; cache lookups, or spread the Pods over more nodes"
+)
 
 
 class Limits(msgspec.Struct, frozen=True):
@@ -87,6 +100,8 @@ class FqdnService:
         self._writer: asyncio.StreamWriter | None = None
         self._enforcer: Enforcer | None = None  # while this process is the active one
         self._recent: deque[_Diverted] = deque(maxlen=_REPLAY_PACKETS)
+        self._warned: set[tuple[str, str]] = set()  # ports and reasons, in the minute _warned_in
+        self._warned_in = 0
         caches.changes.listen(self._ports_outdated.set)
 
     @property
@@ -122,7 +137,7 @@ class FqdnService:
 
     async def _serve(self, pipeline: Pipeline) -> None:
         cache = AddressCache(self._limits.min_ttl, self._limits.max_addresses, self._evicted)
-        enforcer = Enforcer(pipeline, cache, Journal(self._folder / _STATE / "addresses"), self._ports())
+        enforcer = Enforcer(pipeline, cache, Journal(self._folder / _STATE / "addresses"), self._ports(), self._throttled)
         log.info("fqdn.active", addresses=len(cache))
         self._enforcer = enforcer
         ACTIVE.set(1)
@@ -208,20 +223,24 @@ class FqdnService:
     def _warn_of_migration(self, port: Port) -> None:
         pod = self._pods.get(port.namespace, port.pod)
         if pod and MIGRATION_UID in pod.metadata.labels:
-            message = (
-                "a policy allows this virtual machine DNS names, and their addresses do not follow a live migration; "
-                "its connections to them stall until it resolves the names again (domains-migration in docs/limitations.md)"
-            )
-            self._warn(pod, message=message, reason="AddressesNotMigrated")
+            self._warn(pod, message=_NOT_MIGRATED, reason="AddressesNotMigrated")
 
     def _evicted(self, port: Port) -> None:
         EVICTIONS.inc()
-        if pod := self._pods.get(port.namespace, port.pod):
-            message = (
-                f"the Pods of its Namespace on this node have resolved more than {self._limits.max_addresses} addresses of domains "
-                "in policies, so the oldest expire early; an administrator can raise fqdn.maxAddresses of the plugin acl"
-            )
-            self._warn(pod, message=message, reason="TooManyAddresses")
+        self._warn_now_and_then(port, _TOO_MANY.format(self._limits.max_addresses), "TooManyAddresses")
+
+    def _throttled(self, port: Port) -> None:
+        THROTTLED.inc()
+        self._warn_now_and_then(port, _THROTTLED, "DnsThrottled")
+
+    def _warn_now_and_then(self, port: Port, message: str, reason: str) -> None:
+        """It is called for single packets, which must stay cheap."""
+        minute, warning = int(time.monotonic() // 60), (port.name, reason)
+        if minute != self._warned_in:
+            self._warned_in, self._warned = minute, set()
+        if warning not in self._warned and (pod := self._pods.get(port.namespace, port.pod)):
+            self._warned.add(warning)
+            self._warn(pod, message=message, reason=reason)
 
 
 class _Reinstaller:

@@ -12,12 +12,16 @@ import pytest
 
 from ovnloom.plugins.acl.fqdn import flows
 from ovnloom.plugins.acl.fqdn.cache import MAX_UNMATCHED, AddressCache, Record
+from ovnloom.plugins.acl.fqdn.enforcer import Enforcer
 from ovnloom.plugins.acl.fqdn.journal import Journal
 from ovnloom.plugins.acl.fqdn.model import DomainRule, PortRange
 from ovnloom.plugins.acl.fqdn.packets import OutOfOrderError, Reassembler
 from ovnloom.plugins.acl.fqdn.ports import AppliedRule, Port
+from ovnloom.plugins.acl.fqdn.shares import BURST, SHARE, CpuShares
 from ovnloom.sdk import frames
 from ovnloom.sdk.dns import Answer, read_answer
+from ovnloom.sdk.pipeline.layout import pipelines_of
+from ovnloom.sdk.pipeline.releases import PORT_ZONE, RELEASES
 
 TCP, UDP, SYN = 6, 17, 2
 
@@ -116,6 +120,30 @@ def test_a_namespace_s_lookups_cost_others_no_address_and_known_ones_no_flow() -
     cache.learn(ports["quiet"], known, 500)
     cache.expire(1099)
     assert [record for record, _ in cache.records()] == [Record("quiet", ("a.test",), "192.0.2.1")]
+
+
+def test_a_namespace_gets_its_share_of_cpu_time_and_no_more() -> None:
+    now = spent = 0.0
+    shares = CpuShares(lambda: now, lambda: spent)
+    while now < 100:
+        now += 0.001
+        if not shares.is_used_up("noisy"):
+            with shares.charged_to("noisy"):
+                spent += 0.005
+    assert spent == pytest.approx(100 * SHARE + BURST, abs=0.01)
+    assert not shares.is_used_up("quiet")
+
+
+def test_a_flood_of_large_responses_is_dropped_before_it_is_read(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("ovnloom.plugins.acl.fqdn.shares.BURST", 0.01)
+    throttled: list[Port] = []
+    ports = [port("noisy", "a", 1), port("quiet", "b", 2)]
+    cache = AddressCache(600, 5000, lambda _: None)
+    enforcer = Enforcer(pipelines_of(RELEASES[0])[0], cache, Journal(tmp_path / "addresses"), ports, throttled.append)
+    large = frame(UDP, bytes(8) + response("a.test", *(f"a.test. 1 A 192.0.2.{host}" for host in range(80))))
+    delivered = [enforcer.deliver({PORT_ZONE: 1}, large) for _ in range(500)]
+    assert delivered[0] and delivered.count(b"") == len(throttled) > 0
+    assert enforcer.deliver({PORT_ZONE: 2}, large)
 
 
 def test_a_line_that_was_cut_off_costs_only_itself(tmp_path: Path) -> None:
