@@ -18,7 +18,7 @@ from ovnloom.plugins.acl.fqdn.model import DomainRule, PortRange
 from ovnloom.plugins.acl.fqdn.packets import OutOfOrderError, Reassembler
 from ovnloom.plugins.acl.fqdn.ports import AppliedRule, Port
 from ovnloom.plugins.acl.fqdn.shares import BURST, SHARE, CpuShares
-from ovnloom.sdk import frames
+from ovnloom.sdk import frames, openflow
 from ovnloom.sdk.dns import Answer, read_answer
 from ovnloom.sdk.pipeline.layout import pipelines_of
 from ovnloom.sdk.pipeline.releases import PORT_ZONE, RELEASES
@@ -46,6 +46,11 @@ def segment(sequence: int, data: bytes, flags: int = 0) -> bytes:
 
 def port(name: str, namespace: str, zone: int) -> Port:
     return Port(name, zone, 1400, namespace, name, {"*.test": [AppliedRule(DomainRule("*.test", id=1, tier=2, priority=1), False)]})
+
+
+def enforcer_of(folder: Path, ports: list[Port], throttled: list[Port]) -> Enforcer:
+    cache = AddressCache(600, 5000, lambda _: None)
+    return Enforcer(pipelines_of(RELEASES[0])[0], cache, Journal(folder / "addresses"), ports, throttled.append)
 
 
 def test_only_the_addresses_at_the_end_of_the_chain_count() -> None:
@@ -134,12 +139,21 @@ def test_a_namespace_gets_its_share_of_cpu_time_and_no_more() -> None:
     assert not shares.is_used_up("quiet")
 
 
+def test_a_response_follows_the_flows_for_its_addresses(tmp_path: Path) -> None:
+    enforcer = enforcer_of(tmp_path, [port("web", "a", 1)], [])
+    messages = enforcer.deliver({PORT_ZONE: 1}, frame(UDP, bytes(8) + response("a.test", "a.test. 1 A 192.0.2.1")))
+    kinds = []
+    while messages:
+        _, kind, length, _ = openflow.HEADER.unpack_from(messages)
+        kinds.append(kind)
+        messages = messages[length:]
+    assert kinds == [openflow.FLOW_MOD, openflow.PACKET_OUT]
+
+
 def test_a_flood_of_large_responses_is_dropped_before_it_is_read(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr("ovnloom.plugins.acl.fqdn.shares.BURST", 0.01)
     throttled: list[Port] = []
-    ports = [port("noisy", "a", 1), port("quiet", "b", 2)]
-    cache = AddressCache(600, 5000, lambda _: None)
-    enforcer = Enforcer(pipelines_of(RELEASES[0])[0], cache, Journal(tmp_path / "addresses"), ports, throttled.append)
+    enforcer = enforcer_of(tmp_path, [port("noisy", "a", 1), port("quiet", "b", 2)], throttled)
     large = frame(UDP, bytes(8) + response("a.test", *(f"a.test. 1 A 192.0.2.{host}" for host in range(80))))
     delivered = [enforcer.deliver({PORT_ZONE: 1}, large) for _ in range(500)]
     assert delivered[0] and delivered.count(b"") == len(throttled) > 0
