@@ -236,8 +236,10 @@ def certificate(
 def trace(
     nb: Nb,
     sb: Sb,
-    source: Annotated[str, typer.Argument(metavar="SRC", help="Sender: NAMESPACE/POD, node/NAME or an address.")] = "",
-    target: Annotated[str, typer.Argument(metavar="DST", help="Receiver: as the sender, or svc/NAMESPACE/NAME; with :PORT.")] = "",
+    source: Annotated[str, typer.Argument(metavar="SRC", help="Sender: NAMESPACE/POD, NAMESPACE/WORKLOAD, node/NAME or an address.")] = "",
+    target: Annotated[
+        str, typer.Argument(metavar="DST", help="Receiver: as the sender, svc/NAMESPACE/NAME or a DNS name; with :PORT.")
+    ] = "",
     more: Annotated[list[str] | None, typer.Argument(hidden=True, help="Arguments of Kube-OVN's command: [MAC] [PROTO [PORT]].")] = None,
     proto: Annotated[str, typer.Option(help="tcp, udp, sctp or icmp. Default: tcp with a port, icmp without.")] = "",
     family: Annotated[int, typer.Option(help="IP version, 4 or 6, if both ends have both.")] = 0,

@@ -149,6 +149,9 @@ class Tracer:
         if not comparison.packet.eth_dst:
             comparison.notes.append("ovn-trace is not asked: nobody on the sender's link has the address, so nothing is sent")
             return
+        if comparison.desired.by_name:
+            comparison.notes.append("ovn-trace and the nodes are not asked: a rule by DNS name applies only after the Pod's own lookup")
+            return
         if comparison.desired.by_chassis:
             comparison.notes.append("ovn-trace is not asked: the path differs by node, and it does not read the variables of a chassis")
             return
@@ -198,7 +201,7 @@ class Tracer:
     async def probes(self, comparison: TraceComparison) -> list[Probe]:
         """What the nodes are to be asked: the sender's, and the receiver's for each next hop. Raises ``TraceFailed``."""
         source, node = self._network.ports.get(comparison.packet.inport), comparison.packet.node
-        if source is None or not node or not comparison.packet.eth_dst:
+        if source is None or not node or not comparison.packet.eth_dst or comparison.desired.by_name:
             return []
         asked = [Probe(node, f"external_ids:iface-id={source.name}", flows.microflow(comparison.packet))]
         for way in self._by_each_next_hop(comparison.packet, comparison.desired) or [comparison.desired]:
@@ -220,6 +223,8 @@ class Tracer:
 
     async def add_node_answers(self, comparison: TraceComparison, text: str) -> None:
         """*text* is what the nodes printed to the probes. Raises ``TraceFailed``."""
+        if comparison.desired.by_name:
+            return
         probes = await self.probes(comparison)
         given = {answer.probe: answer for answer in flows.answers(text)}
         heard = [given[str(probe)] for probe in probes if str(probe) in given]

@@ -5,11 +5,13 @@ from __future__ import annotations
 import re
 from collections.abc import Mapping
 
+from ovnloom.core.base import net
 from ovnloom.core.base.net import Address
 from ovnloom.sdk.dns import domains_matching
 from ovnloom.sdk.pipeline.releases import DOMAIN_RULE
 
 Terms = tuple[tuple[str, str], ...]  # parts of a match, each with the domain that it stands for
+OF_DOMAINS = (net.address("203.0.113.254"), net.address("2001:db8:ffff::fe"))  # stand for the addresses of any DNS name
 _RULE_ID = re.compile(rf"{DOMAIN_RULE} == \d+")
 _SET = re.compile(r"\$([\w.]+)")
 
@@ -20,6 +22,11 @@ def terms_in(match: str, domain: str, domains_of_sets: Mapping[str, str]) -> Ter
     if domains_of_sets:
         terms += [(f"${name}", domains_of_sets[name]) for name in _SET.findall(match) if name in domains_of_sets]
     return tuple(terms)
+
+
+def names(terms: Terms, name: str) -> bool:
+    """Returns whether one of *terms* stands for a domain that matches *name*."""
+    return bool(terms) and not set(domains_matching(name)).isdisjoint(domain for _, domain in terms)
 
 
 def for_name(match: str, terms: Terms, name: str, address: Address) -> str:

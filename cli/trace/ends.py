@@ -18,8 +18,10 @@ _NAME = re.compile(r"[a-z0-9]([a-z0-9.-]{0,251}[a-z0-9])?")
 _NAMESPACE = re.compile(r"[a-z0-9]([a-z0-9-]{0,61}[a-z0-9])?")
 _INTERFACE = re.compile(r"[A-Za-z0-9]([A-Za-z0-9.-]{0,251}[A-Za-z0-9])?")
 _MAC = re.compile(r"[0-9a-fA-F]{2}(:[0-9a-fA-F]{2}){5}")
+DOMAIN = re.compile(r"([a-z0-9_-]{1,63}\.)+(?![0-9]+$)[a-z0-9_-]{1,63}")
+_OF_A_SERVICE = re.compile(r"(?P<name>[^.]+)\.(?P<namespace>[^.]+)\.svc(\..*)?")
 _FORMS = (
-    "NAMESPACE/POD, pod/NAMESPACE/NAME, vm/NAMESPACE/NAME, node/NAME, svc/NAMESPACE/NAME or an address; "
+    "NAMESPACE/POD, pod/NAMESPACE/NAME, vm/NAMESPACE/NAME, node/NAME, svc/NAMESPACE/NAME, an address, or as the target a DNS name; "
     "an interface may follow a pod, as in @net1"
 )
 
@@ -66,7 +68,17 @@ class AddressEnd:
         return str(self.address)
 
 
-End: TypeAlias = PodEnd | NodeEnd | ServiceEnd | AddressEnd
+@dataclass(frozen=True, slots=True)
+class DomainEnd:
+    """A host outside the cluster, whose address is not known."""
+
+    name: str
+
+    def __str__(self) -> str:
+        return self.name
+
+
+End: TypeAlias = PodEnd | NodeEnd | ServiceEnd | AddressEnd | DomainEnd
 
 
 @dataclass(frozen=True, slots=True)
@@ -84,7 +96,7 @@ class TraceRequest:
 
         *more* are the words that Kube-OVN's command takes: [MAC] [protocol [port]]. The MAC is found out here, whichever is given.
         """
-        end, port = _with_port(target)
+        end, port, domain = _target(target)
         protocol, port = _protocol_and_port(more, protocol, port)
         if not protocol:
             protocol = "icmp" if port is None and not isinstance(end, ServiceEnd) else "tcp"
@@ -93,7 +105,7 @@ class TraceRequest:
         if family not in (0, 4, 6):
             raise Invalid(f"--family {family} is not known; choose 4 or 6")
         _check_target(end, protocol, port)
-        return cls(_end(source, source), end, protocol, port, family)
+        return cls(_end(source, source), end, protocol, port, family, domain)
 
     @classmethod
     def of_line(cls, line: str) -> TraceRequest:
@@ -127,6 +139,24 @@ def _check_target(target: End, protocol: str, port: int | None) -> None:
             raise Invalid("a Service is balanced by its ports only and answers no ping: choose --proto tcp, udp or sctp")
     elif port is None and not isinstance(target, ServiceEnd):
         raise Invalid(f"--proto {protocol} needs the port of the target, as in {shown(f'{target}:80')}")
+
+
+def _target(text: str) -> tuple[End, int | None, str]:
+    """Returns the target, its port, and the DNS name by which it was looked up: ``NAME[:PORT]`` or ``NAME=ADDRESS[:PORT]``."""
+    name, equals, address = text.partition("=")
+    if not equals:
+        name, colon, port = text.partition(":")
+    domain = name.lower().removesuffix(".")
+    if not DOMAIN.fullmatch(domain):
+        return *_with_port(text), ""
+    if service := _OF_A_SERVICE.fullmatch(domain):
+        raise Invalid(f"{shown(name)} is the name of a Service; write it as svc/{service['namespace']}/{service['name']}")
+    if not equals:
+        return DomainEnd(domain), _port(port if colon else None), domain
+    end, number = _with_port(address)
+    if not isinstance(end, AddressEnd):
+        raise Invalid(f"{shown(text)}: {shown(address)} is no address; write it like api.example.com=192.0.2.1:443")
+    return end, number, domain
 
 
 def _with_port(text: str) -> tuple[End, int | None]:

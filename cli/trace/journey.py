@@ -126,6 +126,7 @@ class _Traveller:
         self._resolver, self._network, self._ask, self._question, self._choice = resolver, resolver.network, ask, question, choice
         self._course = Course(question.flow)
         self._journey = Journey(question.flow, self._course, notes=[question.source.note] if question.source.note else [])
+        self._journey.assumed |= dict.fromkeys(question.assumed)
         self._connections = Connections()
         self._answer: Send | None = None  # how the target sends its reply
         self._ways_back: dict[Address, Send] = {}  # from the physical network, to where the request left with that source

@@ -8,7 +8,8 @@ from functools import cached_property
 from typing import NamedTuple
 
 from ovnloom.cli.trace.conntrack import Flow
-from ovnloom.cli.trace.ends import AddressEnd, End, NodeEnd, PodEnd, ServiceEnd, TraceRequest
+from ovnloom.cli.trace.domains import OF_DOMAINS
+from ovnloom.cli.trace.ends import AddressEnd, DomainEnd, End, NodeEnd, PodEnd, ServiceEnd, TraceRequest
 from ovnloom.cli.trace.network import LogicalNetwork, Port, Switch, read_block
 from ovnloom.cli.trace.nodes import Nodes
 from ovnloom.cli.trace.walk import SOURCE_PORT, Packet, Placement, follow, framed
@@ -37,6 +38,7 @@ from ovnloom.core.kube.names import (
 from ovnloom.core.kube.resource import Key, Object
 from ovnloom.core.reading.view import View
 from ovnloom.sdk.bgp import BGP_ROUTES, BgpRoute, is_routed_pool
+from ovnloom.sdk.kubernetes import workload_of
 from ovnloom.sdk.names import DEFAULT_GATEWAY, DEFAULT_ROUTE
 from ovnloom.sdk.service_ranges import service_ranges
 
@@ -60,12 +62,16 @@ class Endpoint:
 
 @dataclass(frozen=True, slots=True)
 class Question:
-    """*flow* is the first packet as it leaves *source*. *domain* is the name by which that has looked up the target."""
+    """*flow* is the first packet as it leaves *source*. *domain* is the name by which that has looked up the target.
+
+    *assumed* says what was chosen for an end that does not name one Pod or address.
+    """
 
     source: Endpoint
     target: Endpoint
     flow: Flow
     domain: str = ""
+    assumed: tuple[str, ...] = ()
 
 
 class Announced(NamedTuple):
@@ -92,6 +98,7 @@ class Resolver:
 
     def question(self, asked: TraceRequest) -> Question:
         """Resolves both ends of *asked*, and chooses the addresses of the first packet."""
+        asked, assumed = self._with_pods_for_workloads(asked)
         target = self._endpoint(asked.target, asked)
         source = self._sender(asked, target)
         if isinstance(asked.source, ServiceEnd):
@@ -105,7 +112,34 @@ class Resolver:
             self._require_one_meaning(asked, source.port, target.port, dst)
         if source.node and not isinstance(asked.source, AddressEnd):
             src = self._source_on_node(source.node, dst) or src
-        return Question(source, target, Flow(asked.protocol, src, SOURCE_PORT, dst, asked.port or target.number), asked.domain)
+        if isinstance(asked.target, DomainEnd):
+            assumed.append(f"{asked.target} has an address outside the cluster, such as {dst}; write {asked.target}=ADDRESS for its own")
+        flow = Flow(asked.protocol, src, SOURCE_PORT, dst, asked.port or target.number)
+        return Question(source, target, flow, asked.domain, tuple(assumed))
+
+    def _with_pods_for_workloads(self, asked: TraceRequest) -> tuple[TraceRequest, list[str]]:
+        """Replaces each end that names a workload by one of its Pods, and says which. Within one workload the first asks the last."""
+        assumed = []
+        if senders := self._pods_of_workload(asked.source):
+            assumed.append(f"{senders[0]} stands for its workload")
+            asked = replace(asked, source=senders[0])
+        if receivers := self._pods_of_workload(asked.target):
+            assumed.append(f"{receivers[-1]} stands for its workload")
+            asked = replace(asked, target=receivers[-1])
+        return asked, assumed
+
+    def _pods_of_workload(self, end: End) -> list[PodEnd]:
+        """Returns the Pods with a network of the workload that *end* names. If a Pod has that name, there are none."""
+        pods = self._caches[PODS.resource]
+        if not isinstance(end, PodEnd) or end.is_machine or pods.get(end.namespace, end.name):
+            return []
+        names = []
+        for pod in pods.in_namespace(end.namespace):
+            if not isinstance(pod, Pod) or workload_of(pod) != end.name:
+                continue
+            if pod.spec.host_network or port_of(pod.metadata, DEFAULT_PROVIDER) in self.network.ports:
+                names.append(pod.metadata.name)
+        return [replace(end, name=name) for name in sorted(names)]
 
     def _seen_from_outside(self, end: End, target: Endpoint) -> Endpoint:
         """Returns *target* for a sender outside the cluster, which reaches a Service only by its addresses in external Subnets."""
@@ -327,6 +361,8 @@ class Resolver:
                 return self._balanced(end, asked)
             case AddressEnd(address):
                 return self._address(address)
+            case DomainEnd():
+                return Endpoint(OF_DOMAINS)
 
     def port_of_node(self, name: str) -> str:
         node = self._caches[NODES.resource].get("", name)
@@ -337,7 +373,7 @@ class Resolver:
             return self._find_launcher(end)
         pod = self._caches[PODS.resource].get(end.namespace, end.name)
         if not isinstance(pod, Pod):
-            raise Invalid(f"{end}: there is no such pod")
+            raise Invalid(f"{end}: there is no such pod, and no workload of that name runs")
         return pod
 
     def _find_launcher(self, end: PodEnd) -> Pod:

@@ -17,7 +17,7 @@ from msgspec import Struct
 from msgspec.structs import replace
 
 from ovnloom.cli.trace.conntrack import Connections, Flow, State, Zone
-from ovnloom.cli.trace.domains import for_name
+from ovnloom.cli.trace.domains import for_name, names
 from ovnloom.cli.trace.network import (
     FROM,
     TO,
@@ -174,6 +174,7 @@ class PacketPath:
     backend: Socket | None = None
     backends: tuple[Socket, ...] = ()
     by_chassis: bool = False  # other nodes have other ACLs, backends or next hops
+    by_name: bool = False  # a rule for the DNS name of its destination has matched
     next_hops: tuple[Address, ...] = ()  # among which a router's rule chooses
     next_hop: Address | None = None  # the one that it chose
     choices: int = 1  # the most backends or next hops that there were to choose from
@@ -486,6 +487,7 @@ class _Walk:
             return []
         rule = next((rule for rule in met if rule.action != "pass"), None)
         self.way.by_chassis |= any(one.by_chassis for one in met)
+        self.way.by_name |= any(names(one.domains, self.packet.domain) for one in met)
         note = self._allowed_by_name(switch) if after_balancing and not verdict_of(rule).passes else ""
         self.stop(stage, place, verdict_of(rule), rule.cause if rule else None, note)
         return met
@@ -500,7 +502,7 @@ class _Walk:
             with suppress(Unreadable):
                 met = _matching_rules(self.network, switch, named, FROM, after_balancing=True, chassis=self._chassis)
                 if not met or met[-1].action not in ("drop", "reject"):
-                    return f"unless the Pod has looked up the address by a DNS name that {rule.cause.author} allows"
+                    return f"unless the Pod has looked up the address by a DNS name that {rule.cause.author} allows; trace that name"
         return ""
 
     def _is_for_sender(self, rule: Rule) -> bool:

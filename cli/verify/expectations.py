@@ -11,6 +11,7 @@ from collections.abc import Iterator
 from dataclasses import dataclass
 from typing import TypeAlias
 
+from ovnloom.cli.trace.ends import DOMAIN
 from ovnloom.core.base import net
 from ovnloom.core.base.errors import shown
 from ovnloom.core.base.net import Network
@@ -23,7 +24,6 @@ _LINE = re.compile(r"(?P<source>.+?)\s+may(?P<no>\s+not)?(?:\s+reach\s+(?P<targe
 _ANYBODY = re.compile(r"anybody(?:\s+(?:(?P<word>outside|else)|in\s+(?P<namespace>\S+)))?", re.IGNORECASE)
 _NAME = re.compile(r"[a-z0-9]([a-z0-9.-]{0,251}[a-z0-9])?")
 _LABEL = re.compile(r"[A-Za-z0-9]([A-Za-z0-9./_-]{0,315}[A-Za-z0-9])?=([A-Za-z0-9]([A-Za-z0-9._-]{0,61}[A-Za-z0-9])?)?")
-_DOMAIN = re.compile(r"([a-z0-9_-]{1,63}\.)+(?![0-9]+$)[a-z0-9_-]{1,63}")
 _PORT = re.compile(r":(?P<port>\d{1,5}|[a-z0-9-]{1,15})(?:/(?P<protocol>[A-Za-z]+))?$")
 
 
@@ -139,7 +139,7 @@ def _target(text: str) -> Target:
             raise BadExpectation(f"{shown(text)}: protocol {shown(protocol)} is not one of {', '.join(PROTOCOLS)}")
         if isinstance(port, int) and not 1 <= port <= 65535:
             raise BadExpectation(f"{shown(text)}: port {port} is not a number from 1 to 65535")
-    if _DOMAIN.fullmatch(party):
+    if DOMAIN.fullmatch(party):
         return Target(Domain(party), port, protocol)
     found_party = _party(party.removeprefix("[").removesuffix("]"))
     if isinstance(found_party, Anybody) and found_party.others:

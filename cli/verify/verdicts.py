@@ -11,6 +11,7 @@ from itertools import chain, islice
 from typing import Any
 
 from ovnloom.cli.trace.command import hop
+from ovnloom.cli.trace.domains import OF_DOMAINS
 from ovnloom.cli.trace.ends import AddressEnd, End, PodEnd, TraceRequest
 from ovnloom.cli.trace.journey import travel
 from ovnloom.cli.trace.network import Cause
@@ -28,7 +29,6 @@ _WORD = re.compile(r"[0-9a-fA-F.:]*[.:][0-9a-fA-F.:]*(?:/[0-9]+)?")  # what may 
 _NUMBER = re.compile(r"(?<![\w.:/$@-])\d{1,5}(?![\w.:/-])")
 LOCAL = ("127.0.0.0/8", "169.254.0.0/16")  # never anybody's outside of a node
 MAX_PACKETS = 50_000  # packets of one expectation: some seconds
-_OF_DOMAINS = (net.address("203.0.113.254"), net.address("2001:db8:ffff::fe"))  # stand for the addresses of any DNS name
 _FIRST = {4: net.address("1.0.0.1"), 6: net.address("2000::1")}  # below them nothing is anybody's address
 
 
@@ -150,7 +150,7 @@ class Verifier:
             case Labelled(namespace, labels):
                 yield PodEnd(namespace, self._cluster.labelled[namespace, labels])
             case Domain():
-                yield from map(AddressEnd, _OF_DOMAINS)
+                yield from map(AddressEnd, OF_DOMAINS)
             case Network():
                 yield from (AddressEnd(address) for address in self._addresses if party.contains(address))
                 yield AddressEnd(Address(party.version, party.first))

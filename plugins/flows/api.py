@@ -198,7 +198,10 @@ class FlowsApi:
             which = f": {', '.join(silent[:5])}; if that lasts, see the log of kube-ovn-cni there" if rights.may_list("nodes") else ""
             warnings.append(f"{len(silent)} of {len(nodes)} nodes do not report flows{which}")
         if collector.lost_at > time.time() - 300:
-            warnings.append("samples were lost in the last 5 minutes, so counts are too low and rare flows may be missing")
+            warnings.append(
+                "in the last 5 minutes some Pods had more new connections than are sampled, so counts are too low and rare flows may be "
+                "missing; the setting `rate` of the plugin flows raises that limit"
+            )
         return warnings
 
     def _gaps(self, rights: Rights) -> list[str]:

@@ -20,9 +20,7 @@ from ovnloom.sdk.names import AUDIT, EGRESS_DOMAINS, LONGEST_NAME, truncate_with
 
 MANY_ADDRESSES = 20
 DNS = 53
-NEEDS_FQDN = (
-    f"the names in {EGRESS_DOMAINS} are allowed only with the setting `fqdn.enabled` of the plugin acl; without it, add --addresses"
-)
+NEEDS_FQDN = f"if kubectl warns that the domains in {EGRESS_DOMAINS} are not allowed in this cluster, run this again with --addresses"
 # Labels that differ between the Pods of a workload, or change with its next rollout or run.
 _VOLATILE = re.compile(
     r"(.*/)?(pod-template-(hash|generation)|.*-(revision|template)-hash|controller-uid|job-name|job-completion-index|pod-(name|index)"

@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 import json
 import os
+import re
 import signal
 from asyncio.subprocess import PIPE
 from collections.abc import Mapping
@@ -24,6 +25,8 @@ TIMEOUT = 55.0  # seconds; the API server ends a request after 60
 MAX_WAITING, MAX_WAITING_OF_USER = 8, 3
 MAX_ROWS = 200
 MAX_MANIFEST = 1_000_000  # bytes, without the connections that the browser appends
+HTTPS = 443
+_DOMAIN = re.compile(r"([a-z0-9_-]+\.)+[a-z][a-z0-9_-]*")
 
 
 class _Connection(msgspec.Struct, omit_defaults=True):
@@ -49,30 +52,18 @@ class Questions:
 
     async def trace(self, cluster: Cluster, user: str, query: Mapping[str, str]) -> Any:
         source, _ = _end(cluster, query.get("from", ""))
-        target, ports = _end(cluster, query.get("to", ""), source)
+        domain, target, ports = _target(cluster, query.get("to", "").strip(), source)
         if not cluster.rights.everything and not any(end.startswith(("pod/", "svc/")) for end in (source, target)):
             raise Refused("one end has to be a Pod or Service that you may see", 403)
         protocol, port = query.get("protocol") or "tcp", query.get("port", "")
         port = "" if protocol == "icmp" else port or next((str(number) for name, number in ports if name.lower() == protocol), "")
         if not port and protocol != "icmp":
             raise Refused(f"{query['to']} declares no {protocol.upper()} port; enter one")
-        target = f"[{target}]" if ":" in target else target
         answer = await self._run(cluster, user, "trace", f"--proto={protocol}", "--", source, f"{target}:{port}" if port else target)
-        shown = (
-            "trace",
-            "verdict",
-            "reason",
-            "first",
-            "then",
-            "reply",
-            "agree",
-            "needsRoute",
-            "seenSource",
-            "replySource",
-            "warnings",
-            "assumed",
-        )
-        return Redaction(cluster).of({"steps": answer["desired"]["steps"], **{key: answer.get(key) for key in shown}})
+        shown = ("verdict", "reason", "first", "then", "reply", "agree", "needsRoute", "seenSource", "replySource", "warnings")
+        path = Redaction(cluster).of({"steps": answer["desired"]["steps"], **{key: answer.get(key) for key in shown}})
+        with_the_domain = Redaction(cluster, domain).of({"trace": answer["trace"], "assumed": answer["assumed"]})
+        return path | with_the_domain
 
     async def explain(self, cluster: Cluster, user: str, address: str) -> Any:
         word, *rest = address.split("/")
@@ -152,6 +143,24 @@ def _is_own(cluster: Cluster, question: str) -> bool:
     return bool(named) and all(len(end) == 3 and cluster.rights.sees(end[1]) for end in named)
 
 
+def _target(cluster: Cluster, text: str, source: str) -> tuple[str, str, list[tuple[str, int]]]:
+    """Returns the DNS name in *text* if it has one, the target without its port, and the ports that it declares."""
+    name, _, address = text.lower().partition("=")
+    name = name.removesuffix(".")
+    if not _DOMAIN.fullmatch(name) or (not address and _pods_anywhere(cluster, name)):
+        target, ports = _end(cluster, text, source)
+        return "", _bracketed(target), ports
+    if not address:
+        return name, name, [("TCP", HTTPS)]
+    if not net.is_address(address):
+        raise Refused("write a DNS name with its address like api.example.com=192.0.2.1, and enter the port in its own field")
+    return name, f"{name}={_bracketed(address)}", [("TCP", HTTPS)]
+
+
+def _bracketed(target: str) -> str:
+    return f"[{target}]" if ":" in target else target
+
+
 def _end(cluster: Cluster, text: str, other: str = "") -> tuple[str, list[tuple[str, int]]]:
     """What a user has typed as an end for ``ovnloom trace``, and the ports that it declares. A workload becomes a Pod, not the *other*."""
     if net.is_address(text := text.strip()):
@@ -165,7 +174,7 @@ def _end(cluster: Cluster, text: str, other: str = "") -> tuple[str, list[tuple[
         case ["pod" | "workload", namespace, name] | [namespace, name]:
             pods = _pods(cluster, namespace, name)
         case [name]:
-            pods = [pod for namespace in cluster.all(NAMESPACES) for pod in _pods(cluster, namespace.metadata.name, name)]
+            pods = _pods_anywhere(cluster, name)
     if not pods:
         raise unknown(text or "a Pod without a name")
     if len(namespaces := sorted({pod.metadata.namespace for pod in pods})) > 1:
@@ -173,6 +182,13 @@ def _end(cluster: Cluster, text: str, other: str = "") -> tuple[str, list[tuple[
     ends = {f"pod/{pod.metadata.namespace}/{pod.metadata.name}": pod for pod in pods}
     end = min(ends, key=lambda end: (bool(ends[end].problem), end == other, end))
     return end, [(port.protocol, port.container_port) for container in ends[end].spec.containers for port in container.ports]
+
+
+def _pods_anywhere(cluster: Cluster, name: str) -> list[Pod]:
+    pods = []
+    for namespace in cluster.all(NAMESPACES):
+        pods += _pods(cluster, namespace.metadata.name, name)
+    return pods
 
 
 def _pods(cluster: Cluster, namespace: str, name: str) -> list[Pod]:

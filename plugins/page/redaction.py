@@ -17,8 +17,10 @@ _ENUMS = {"verdict", "stage", "state", "action", "table", "before", "after"}
 
 
 class Redaction:
-    def __init__(self, cluster: Cluster) -> None:
-        self._rights = cluster.rights
+    """*domain* is a DNS name that the viewer has typed. To hide it would tell that one of its labels names something."""
+
+    def __init__(self, cluster: Cluster, domain: str = "") -> None:
+        self._rights, self._domain = cluster.rights, domain
         self._visible = {namespace.metadata.name for namespace in cluster.all(NAMESPACES)}
         own = {pod.metadata.annotations.get(key) for pod in cluster.all(PODS) if pod.address for key in (LOGICAL_SWITCH, LOGICAL_ROUTER)}
         self._hidden = cluster.hidden_names() - self._visible
@@ -42,6 +44,8 @@ class Redaction:
     def _word(self, word: str) -> str:
         if named := _OBJECT.fullmatch(word):
             return word if self.may_see(word) else f"{named[1]}/{HIDDEN}"
+        if self._domain and word.partition(":")[0] == self._domain:
+            return word
         if word in self._known or ("|" not in word and self._namespace_in(word) in self._visible):
             return word
         for part in re.split(r"[./@$|:_]", word):

@@ -12,7 +12,7 @@ from ovnloom.cli.trace.flows import Answer
 from ovnloom.cli.trace.live import Binding, Database
 from ovnloom.cli.trace.network import LogicalNetwork
 from ovnloom.cli.trace.question import Resolver
-from ovnloom.cli.trace.walk import Verdict
+from ovnloom.cli.trace.walk import Stage, Verdict
 from ovnloom.core.base.errors import Invalid
 from ovnloom.core.base.net import address
 from ovnloom.core.kube.names import NETWORKS
@@ -21,8 +21,10 @@ from ovnloom.plugins.node.plugin import NodePlugin
 from ovnloom.plugins.service.plugin import ServicePlugin
 from ovnloom.plugins.subnet.plugin import SubnetPlugin
 from ovnloom.plugins.vpc.plugin import VpcPlugin
+from ovnloom.sdk.names import EGRESS_DOMAINS
 from ovnloom.sdk.testing import FakeCluster, pod
 from tests.copies import default_cluster
+from tests.plugins.acl.test_fqdn import with_fqdn
 from tests.plugins.acl.words import network_policy, node, security_group, subnet
 from tests.plugins.service.words import endpoint, piece, service
 from tests.plugins.subnet.test_attachments import network
@@ -42,6 +44,8 @@ from tests.plugins.subnet.test_live_migration import Machine
         ("fd00::1", "", "fd00::1 icmp None"),
         ("[fd00::1]:80", "", "fd00::1 tcp 80"),
         ("[fd00::1]", "icmp", "fd00::1 icmp None"),
+        ("API.example.com.:443", "", "api.example.com tcp 443"),
+        ("api.example.com=[fd00::1]:443", "", "fd00::1 tcp 443"),
         ("default/b@net1:80", "", "pod/default/b@net1 tcp 80"),
         ("pod/default/b@blue.default.ovn", "", "pod/default/b@blue.default.ovn icmp None"),
     ],
@@ -85,6 +89,10 @@ def test_and_refused_where_they_say_two_things(words: str) -> None:
         ("default/a", "default/b:٣", "", 0, "is not a number"),
         ("default/a", "10.0.0.1/8:80", "", 0, "'10.0.0.1/8:80'"),
         ("default/a", "x/y/default/b:80", "", 0, "is no end of a trace"),
+        ("example.com", "default/b:80", "", 0, "or as the target a DNS name"),
+        ("default/a", "10.0.0.256:80", "", 0, "is no end of a trace"),
+        ("default/a", "web.shop.svc.cluster.local:80", "", 0, "write it as svc/shop/web"),
+        ("default/a", "example.com=default/b:80", "", 0, "'default/b:80' is no address"),
         ("default/a", "default/b@:80", "", 0, "'' is no interface; name it like @net1"),
         ("default/a", "node/n1@net1", "", 0, "'n1@net1' is no name"),
         ("default/a\n", "default/b:80", "", 0, "'default/a\\n'"),
@@ -157,6 +165,36 @@ def test_who_is_meant(world: FakeCluster) -> None:
     assert by_address.packet.inport == "a.default"
     service = traced(world, "default/a", "svc/default/web:80")
     assert (str(service.packet.dst), service.packet.port, service.desired.port) == ("10.96.0.10", 80, "node-n1")
+
+
+def test_a_workload_is_traced_by_its_pods() -> None:
+    world = FakeCluster(VpcPlugin, SubnetPlugin, NodePlugin)
+    world.apply(node("n1", "192.168.0.2"))
+    owner = {"apiVersion": "apps/v1", "kind": "ReplicaSet", "name": "web-5f", "uid": "1", "controller": True}
+    for name, node_name in (("web-5f-a", ""), ("web-5f-b", "n1"), ("web-5f-c", "n1")):
+        replica = pod(name, node=node_name, labels={"pod-template-hash": "5f"})
+        replica["metadata"]["ownerReferences"] = [owner]
+        world.apply(replica)
+    within = traced(world, "default/web", "default/web:80")
+    assert (within.packet.inport, within.desired.port) == ("web-5f-b.default", "web-5f-c.default")
+    assert "assumed: pod/default/web-5f-b stands for its workload" in report.text(within)
+
+
+@pytest.mark.parametrize(
+    ("target", "allowed"),
+    [("api.example.com:443", True), ("api.example.com=192.0.2.1:443", True), ("api.example.com:80", False), ("example.org:443", False)],
+)
+async def test_a_dns_name_meets_the_rules_by_name(target: str, allowed: bool) -> None:
+    world = with_fqdn()
+    world.apply(pod("a"), network_policy("out", "default", {EGRESS_DOMAINS: "*.example.com:443"}, policyTypes=["Egress"]))
+    comparison = traced(world, "default/a", target)
+    egress = [step for step in comparison.desired.steps if step.stage is Stage.EGRESS]
+    assert all(step.verdict.passes for step in egress) == allowed
+    assert comparison.desired.by_name == allowed
+    if allowed:
+        await tracer(world).ask_southbound(comparison)
+        assert "ovn-trace and the nodes are not asked" in report.text(comparison)
+        assert await tracer(world).probes(comparison) == []
 
 
 def test_a_virtual_machine_is_found_by_its_name_wherever_it_runs() -> None:

@@ -159,6 +159,7 @@ def test_the_tutorial_locks_down_a_shop_without_a_failed_request(cluster: Cluste
     for verdict in ("audited", "dropped"):
         [line] = [line for line in said.splitlines() if f"  {verdict}  " in line and "no endpoints" not in line]
         assert re.search(r"shop/frontend\S* -> tracker.example.org", line)
+    assert re.search(r"^verdict: dropped: .*/shop/", said, re.MULTILINE)
 
 
 def roll_out(cluster: Cluster, *daemon_sets: str) -> None:

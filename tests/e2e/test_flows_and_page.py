@@ -210,6 +210,8 @@ def test_a_tenant_learns_no_other_name(pods: Pods, ko: Ko) -> None:
     assert hidden == absent and not json.loads(hidden)["items"]
     for path in ("views?id=namespace/billing", "explanations?id=service/billing/payments", "traces?from=shop/web&to=billing/payments"):
         assert "or you may not see it" in answer("page", path, TENANT)
+    to_a_domain = json.loads(answer("page", f"traces?from=shop/checkout&to={BANK}.example.com", TENANT))
+    assert f"-> {BANK}.example.com:443" in to_a_domain["trace"]  # as for a label that names no Namespace
     assert "one end has to be" in answer("page", f"traces?from=192.0.2.1&to={address}&port=22", TENANT)
     with pytest.raises(CommandFailed, match="only objects that you may list"):
         foreign = json.dumps(network_policy("only-https", BANK))

@@ -37,7 +37,7 @@ def allowed_domains(policy: NetworkPolicy, view: View, limit: int) -> list[Entry
         try:
             entries.append(_parse(text))
         except ValueError as error:
-            view.warn(f"annotation {EGRESS_DOMAINS}: {shown(text)} {error}; until then it allows nothing", in_part=True)
+            view.warn(f"annotation {EGRESS_DOMAINS}: {shown(text)} {error}; until then this entry allows nothing", in_part=True)
     return entries
 
 

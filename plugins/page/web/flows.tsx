@@ -54,7 +54,7 @@ const nameOf = (end: Endpoint) => fullName(end) || end.domain || end.address;
 const viewOf = (object: Endpoint | Rule) =>
   object.name && /^(Pod|Service|Node|NetworkPolicy|Subnet|Vpc)$/.test(object.kind) ? `${object.kind.toLowerCase()}/${fullName(object)}` : undefined;
 export const portOf = (flow: Flow) => (flow.port ? `${flow.port}/${flow.protocol}` : flow.protocol);
-const timeOf = (flow: Flow) => new Date(1000 * flow.time).toLocaleTimeString([], { hourCycle: "h23" });
+export const timeOf = (flow: Flow) => new Date(1000 * flow.time).toLocaleTimeString([], { hourCycle: "h23" });
 const deciding = (flow: Flow) => flow.rules?.filter((rule) => (rule.action === "allow") !== isDenied(flow)) ?? [];
 export const causeOf = (flow: Flow) => deciding(flow).map((rule) => `${rule.kind} ${fullName(rule)}`).join(", ") || flow.reason;
 const keyOf = (flow: Flow) => [nameOf(flow.source), nameOf(flow.destination), flow.destination.domain ?? flow.destination.address, portOf(flow), flow.verdict, isDenied(flow) ? causeOf(flow) : ""].join(" ");
@@ -73,7 +73,8 @@ export const Warnings = ({ answer }: { answer: Answer<List<unknown>> }) => (
 /** It takes the focus, because the link that opens it is far away. */
 export function FlowDetail({ flow, focus = true }: { flow: Flow; focus?: boolean }) {
   const { source, destination, service } = flow, rules = deciding(flow), heading = useRef<HTMLHeadingElement>(null);
-  const [from, to] = [source, destination].map((end) => (end.kind !== "Node" && viewOf(end)) || end.address);
+  const [from, receiver] = [source, destination].map((end) => (end.kind !== "Node" && viewOf(end)) || end.address);
+  const to = destination.domain ? `${destination.domain}=${destination.address}` : receiver;
   const otherwise = { allowed: "No policy restricts it.", sent: "It left its sender, but its arrival was not seen.", dropped: flow.reason, audited: "It passed, but a policy in audit mode would drop it." };
   const { words, tone } = VERDICTS[flow.verdict];
   useEffect(() => void (focus && heading.current?.focus()), []);

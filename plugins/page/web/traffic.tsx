@@ -1,7 +1,7 @@
 // The flows of a view on the map: between Namespaces, or between workloads.
 import { useEffect, useRef, useState } from "preact/hooks";
 import { type Answer, type Item, type Query, href, request, url, useAnswer } from "./api";
-import { type Endpoint, type Flow, type List, type Verdict, FLOWS_OFF, FlowDetail, PERIODS, VERDICTS, Warnings, byVerdict, causeOf, countOf, isDenied, portOf } from "./flows";
+import { type Endpoint, type Flow, type List, type Verdict, FLOWS_OFF, FlowDetail, PERIODS, VERDICTS, Warnings, byVerdict, causeOf, countOf, isDenied, portOf, timeOf } from "./flows";
 import { type Box, type Edge, Graph, edgeKey } from "./graph";
 import { Notice } from "./parts";
 
@@ -77,7 +77,8 @@ export function WorkloadTraffic({ item, known, query }: Props) {
     const grouped = end.workload && item.id !== `pod/${end.namespace}/${end.name}`, outer = end.namespace !== namespace;
     const kind = grouped ? "Workload" : end.kind, name = grouped ? end.workload! : end.name!;
     const id = `${kind.toLowerCase()}/${end.namespace}/${name}`;
-    return { id, kind, name, outer, note: outer ? end.namespace : "", href: href(id, choices), ...byId.get(id) };
+    const named = { id, kind, name, outer, note: outer ? end.namespace : "", href: href(id, choices), ...byId.get(id) };
+    return kind === "Service" && !outer ? { ...named, note: kind } : named; // it often has the name of its workload
   };
   const edges = new Map<string, FlowEdge>();
   for (const flow of flows) {
@@ -93,6 +94,8 @@ export function WorkloadTraffic({ item, known, query }: Props) {
   return <Traffic {...{ item, query, answer }} edges={[...edges.values()]} loaded={!!answer.data} filter={{ namespace, pod }} />;
 }
 
+const lastSeen = (flows: Flow[]) => (flows.length ? ` · last at ${timeOf(flows.reduce((a, b) => (a.time > b.time ? a : b)))}` : "");
+
 function Denied({ title, edges }: { title: string; edges: FlowEdge[] }) {
   return (
     <>
@@ -101,7 +104,7 @@ function Denied({ title, edges }: { title: string; edges: FlowEdge[] }) {
         <a key={edgeKey(edge)} class={`card ${VERDICTS[edge.verdict].tone}`} href={edge.href}>
           <span>
             {edge.from.id === edge.to.id ? `Within ${edge.to.name}` : `${edge.from.name} → ${edge.to.name}`}{" "}
-            <small>{edge.label}{edge.cause && ` · ${edge.cause}`}</small>
+            <small>{edge.label}{edge.cause && ` · ${edge.cause}`}{lastSeen(edge.flows)}</small>
           </span>
         </a>
       ))}

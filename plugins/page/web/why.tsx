@@ -84,7 +84,7 @@ export function Why({ query }: { query: Query }) {
   const [attempt, setAttempt] = useState(0);
   const end = (label: string, name: string) => (
     <Picker
-      {...{ label, name }} value={query[name]} kinds={END_KINDS} hint="Workload, Pod, Service, node or address"
+      {...{ label, name }} value={query[name]} kinds={END_KINDS} hint={name === "to" ? "Workload, Pod, Service, address or domain" : "Workload, Pod, node or address"}
       onPick={(item) => (item.kind === "Workload" ? fullName(item) : item.id)}
     />
   );

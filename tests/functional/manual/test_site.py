@@ -27,6 +27,8 @@ SEARCHES = {
     "live migration": "docs/kubevirt/",
     "NetworkPolicy": "plugins/acl/",
     "upgrade": "docs/upgrade/",
+    "trace": "docs/trace/",
+    "why is a request blocked": "docs/trace/",
     "ip_address": "docs/annotations/",
     "OvnFip": "docs/kinds/",
 }
