@@ -2,6 +2,6 @@ apiVersion: v2
 name: ovnloom
 description: The network of a Kubernetes cluster, built on OVN, made of plugins
 type: application
-version: 0.3.1
-appVersion: 0.3.1
+version: 0.4.0
+appVersion: 0.4.0
 kubeVersion: ">=1.30.0-0"

@@ -1,7 +1,7 @@
 # The one image of the product. From the root of the checkout:
 #
 #     python -m ovnloom.cni.build build/cni                         # the CNI binaries
-#     docker build -f deploy/image/Dockerfile -t ovnloom:0.3.1 .    # or: buildah bud --layers …
+#     docker build -f deploy/image/Dockerfile -t ovnloom:0.4.0 .    # or: buildah bud --layers …
 #
 # Layers from what changes seldom to what changes often; the last one holds nothing but /opt/ovnloom/src/ovnloom, so that an
 # archive of it alone is a new version for whoever has the others.
