@@ -75,7 +75,8 @@ class Reflector(Generic[T]):
     """Fills *cache* and keeps it current. ``run`` never returns; cancel it.
 
     *namespace* narrows it to one, *label_selector* to some objects. *watch_seconds* is how long the server is asked to keep a watch,
-    ±20 %. A watch that brings nothing for *quiet_seconds* is opened again.
+    ±20 %. A watch that brings nothing for *quiet_seconds* is opened again. *on_stale* is called with ``True`` when a list or
+    watch fails, and with ``False`` when a watch is open.
     """
 
     def __init__(
@@ -89,7 +90,9 @@ class Reflector(Generic[T]):
         watch_seconds: float = 300.0,
         quiet_seconds: float = 120.0,
         pause: Callable[[int], float] = lambda failures: backoff.delay(failures, first=0.5, most=30.0),
+        on_stale: Callable[[bool], None] = lambda stale: None,
     ) -> None:
+        self._on_stale = on_stale
         self._client, self._cache, self._kind = client, cache, cache.kind
         self._path = cache.kind.path(namespace or cache.kind.namespace)
         self._selection = {"fieldSelector": cache.kind.field_selector} if cache.kind.field_selector else {}
@@ -214,6 +217,8 @@ class Reflector(Generic[T]):
                 self._etcd_check.watch_broke(error)
                 if self.can_do_without(error):
                     self._synced.set()
+                elif not error.gone:
+                    self._on_stale(True)
                 if error.status in (403, 404):
                     self._answered.set()
             if clock() - started_at >= STABLE_AFTER or self._cache.resource_version > version_before:
@@ -284,6 +289,7 @@ class Reflector(Generic[T]):
         """The server accepted the watch. After a restore its events would not continue ours, so the cache is listed again."""
         if self._etcd_check.maybe_restored:
             raise ApiError(410, SERVER_DOWN, "the API server was down; its etcd may have been restored")
+        self._on_stale(False)
 
     async def _check_etcd_revision(self) -> None:
         """Raises ``ApiError`` if etcd's revision is lower than the cache's resource version: it was restored."""

@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 import re
 from collections.abc import Callable, Iterable
+from functools import partial
 from typing import Any, TypeVar
 
 from ovnloom.core.base.wait import Signal
@@ -18,15 +19,26 @@ T = TypeVar("T", bound=Object)
 
 
 class Caches:
-    """A ``Cache`` for each of *kinds*: ``caches[NODES]``. ``changes`` is signalled when any object changes."""
+    """A ``Cache`` for each of *kinds*: ``caches[NODES]``. ``changes`` is signalled when any object changes, or ``is_stale``."""
 
     def __init__(self, kinds: Iterable[Kind[Any]]) -> None:
         self.changes = Signal()
         self._caches = {kind.resource: Cache(kind, self._changed) for kind in kinds}
         self._on_creation: dict[str, list[Callable[[Key], None]]] = {resource: [] for resource in self._caches}
+        self._stale: set[str] = set()
 
     def __getitem__(self, kind: Kind[T]) -> Cache[T]:
         return self._caches[kind.resource]
+
+    @property
+    def is_stale(self) -> bool:
+        """Whether a watch has failed and is not open again, so that changes may be missing. Since API 1.5."""
+        return bool(self._stale)
+
+    def _set_stale(self, resource: str, stale: bool) -> None:
+        if stale != (resource in self._stale):
+            self._stale ^= {resource}
+            self.changes.changed()
 
     def on_creation(self, kind: Kind[Any], listener: Callable[[Key], None]) -> None:
         """Calls *listener* for each object that is new to the cache, also if it replaces one of the same name."""
@@ -41,7 +53,7 @@ class Caches:
     async def watch(self, client: Client, tasks: asyncio.TaskGroup) -> None:
         """Starts the reflectors in *tasks*, and returns when all caches are full."""
         for cache in self._caches.values():  # in turns, because a list needs more memory than its cache
-            reflector = Reflector(client, cache, page=100)
+            reflector = Reflector(client, cache, page=100, on_stale=partial(self._set_stale, cache.kind.resource))
             tasks.create_task(reflector.run())
             await reflector.synced()
 

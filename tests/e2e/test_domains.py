@@ -162,6 +162,24 @@ def test_the_tutorial_locks_down_a_shop_without_a_failed_request(cluster: Cluste
     assert re.search(r"^verdict: dropped: .*/shop/", said, re.MULTILINE)
 
 
+@pytest.mark.alone
+@pytest.mark.on_demand
+def test_new_rules_apply_while_a_policy_cuts_kube_ovn_fqdn_off(cluster: Cluster, namespace: str) -> None:
+    own_pods = "--selector=app=kube-ovn-fqdn"
+    cluster.create(network_policy("cut-off", SYSTEM, podSelector={"matchLabels": {"app": "kube-ovn-fqdn"}}, policyTypes=["Egress"]))
+    try:
+        cluster.kubectl("-n", SYSTEM, "wait", "--for=condition=Ready=false", "--timeout=180s", "pod", own_pods)
+        cluster.create(shop_only(namespace))
+        [client] = cluster.run_pods(namespace, idle_pod(namespace))
+        cluster.settle()
+        assert outcomes(connecting(cluster, client, ALLOWED, cluster.families[0], least=20, patience=5).end()).keys() == {"connected"}
+        through_the_return = connecting(cluster, client, ALLOWED, cluster.families[0], least=20, pause=0.05, patience=5)
+    finally:
+        cluster.kubectl("-n", SYSTEM, "delete", "networkpolicy", "cut-off")
+    cluster.kubectl("-n", SYSTEM, "wait", "--for=condition=Ready", "--timeout=180s", "pod", own_pods)
+    assert outcomes(through_the_return.end()).keys() == {"connected"}
+
+
 def roll_out(cluster: Cluster, *daemon_sets: str) -> None:
     cluster.kubectl("-n", SYSTEM, "rollout", "restart", "daemonset", *daemon_sets)
     for name in daemon_sets:

@@ -40,6 +40,8 @@ _STATE = "fqdn"  # a folder beside the switch's sockets
 _REPLAY_SECONDS, _REPLAY_PACKETS = 1.0, 500  # what a standby keeps, in case the active process has died before it delivered them
 _EXPIRY_STEPS = 10  # addresses are removed in batches, so many in the time of minTtl
 _RECONNECT = 0.2  # seconds
+STALE_AFTER = 10.0  # seconds without a watch; a restart of the API server causes no failover
+_STALE = "it cannot watch the API server, so its rules may be outdated; if a policy isolates kube-ovn-fqdn, allow it that egress"
 _METER_EXISTS = bytes.fromhex("000c0001")
 _NOT_MIGRATED = (
     "a policy allows this virtual machine DNS names, and their addresses do not follow a live migration; "
@@ -113,6 +115,8 @@ class FqdnService:
         """Returns what keeps this process from taking over."""
         if isinstance(self._watch.current, Unsupported):
             return [f"rules by DNS name match nothing: {self._watch.current.reason}"]
+        if self._election.stale:
+            return [_STALE]
         is_connected = self._writer and self._has_ports.is_set() and self._watch.current
         return [] if is_connected else ["it is not connected to the switch"]
 
@@ -121,18 +125,32 @@ class FqdnService:
         async with asyncio.TaskGroup() as tasks:
             tasks.create_task(self._watch.run())
             tasks.create_task(self._follow_switch())
+            tasks.create_task(self._yield_while_stale())
             tasks.create_task(flow_monitor.stay_connected(self._folder, "fqdn", self._receive))
             await self._has_ports.wait()
             await self._watch.keep(self._stand_by)
+
+    async def _yield_while_stale(self) -> None:
+        """Lets the other process serve while only that one has current rules, as when a policy cuts this Pod off from the API server."""
+        caches = self._caches
+        while True:
+            await caches.changes.wait_until(lambda: caches.is_stale)
+            with suppress(TimeoutError):
+                await asyncio.wait_for(caches.changes.wait_until(lambda: not caches.is_stale), STALE_AFTER)
+                continue
+            log.warning("fqdn.stale", reason=_STALE)
+            self._election.stale = True
+            await caches.changes.wait_until(lambda: not caches.is_stale)
+            self._election.stale = False
 
     async def _stand_by(self, layout: Pipeline | Unsupported) -> None:
         if isinstance(layout, Unsupported):
             self._write(flows.removal())
             return
         while True:
-            async with self._election.active() as step_down, asyncio.TaskGroup() as tasks:
+            async with self._election.active(), asyncio.TaskGroup() as tasks:
                 serving = tasks.create_task(self._serve(layout))
-                await step_down.wait()
+                await self._election.outranked()
                 serving.cancel()
 
     async def _serve(self, pipeline: Pipeline) -> None:
