@@ -44,6 +44,13 @@ def router(cluster: Cluster) -> Iterator[Bird]:
             yield made
 
 
+@pytest.fixture(scope="module")
+def second_router(cluster: Cluster, router: Bird) -> Iterator[Bird]:
+    """The speakers' other neighbour. Without it they have a session that is down."""
+    with data_centre_router(cluster, cluster.plan.nodes) as made:
+        yield made
+
+
 @contextmanager
 def data_centre_router(cluster: Cluster, nodes: Sequence[str]) -> Iterator[Bird]:
     """Runs BGP between *nodes* and the gateway of the VLANs, which announces default routes."""

@@ -32,13 +32,13 @@ from ovnloom.sandbox.ready import until
 from tests.e2e import faulty
 from tests.e2e.api import Json
 from tests.e2e.cluster import PATIENCE, SYSTEM, Cluster, namespace_spec, pod_spec, subnet_spec
-from tests.e2e.neighbor import router
+from tests.e2e.neighbor import router, second_router
 from tests.e2e.test_monitoring import MONITORING, commands, configuration
 from tests.functional.ports import free_port
 from tests.functional.speaker.routers import Bird
 from tests.monitoring.programs import program
 
-__all__ = ["router"]
+__all__ = ["router", "second_router"]
 
 NAME = "e2e-alerts"  # of the Namespace, and of whatever else needs one
 MASTER, WORKER, OBSERVER = "node1", "node2", "node3"  # Prometheus runs in the network of the last
@@ -215,7 +215,9 @@ def installed(cluster: Cluster, tmp_path_factory: pytest.TempPathFactory) -> Ite
 
 
 @pytest.fixture(scope="module")
-def scene(cluster: Cluster, installed: None, router: Bird, tmp_path_factory: pytest.TempPathFactory) -> Iterator[Scene]:
+def scene(
+    cluster: Cluster, installed: None, router: Bird, second_router: Bird, tmp_path_factory: pytest.TempPathFactory
+) -> Iterator[Scene]:
     folder = tmp_path_factory.mktemp("prometheus")
     [job] = yaml.safe_load(configuration(cluster, folder))["scrape_configs"]
     jobs = {"by-label": job, "by-annotations": by_annotations(job)}

@@ -157,8 +157,9 @@ def test_the_tutorial_locks_down_a_shop_without_a_failed_request(cluster: Cluste
     said = run_page(cluster, "docs/lock-down.md", tmp_path)
     print(said)
     for verdict in ("audited", "dropped"):
-        [line] = [line for line in said.splitlines() if f"  {verdict}  " in line and "no endpoints" not in line]
-        assert re.search(r"shop/frontend\S* -> tracker.example.org", line)
+        lines = [line for line in said.splitlines() if f"  {verdict}  " in line and "no endpoints" not in line]
+        assert lines  # curl tries both families if the first is dropped
+        assert all(re.search(r"shop/frontend\S* -> tracker.example.org", line) for line in lines)
     assert re.search(r"^verdict: dropped: .*/shop/", said, re.MULTILINE)
 
 

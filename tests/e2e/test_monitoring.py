@@ -20,13 +20,13 @@ from ovnloom.sandbox.command import CommandFailed, run
 from ovnloom.sandbox.ready import TooLate
 from tests.conventions import repository
 from tests.e2e.cluster import SYSTEM, Cluster, Json, namespace_spec, pod_spec
-from tests.e2e.neighbor import BGP, router
+from tests.e2e.neighbor import BGP, router, second_router
 from tests.functional.ports import free_port
 from tests.functional.speaker.routers import Bird
 from tests.monitoring.draw import Series, picture
 from tests.monitoring.programs import program
 
-__all__ = ["router"]
+__all__ = ["router", "second_router"]
 pytestmark = pytest.mark.on_demand  # Prometheus takes minutes to build
 
 MONITORING = repository.ROOT / "deploy/chart/monitoring"
@@ -132,7 +132,7 @@ def configuration(cluster: Cluster, folder: Path) -> str:
 
 
 @pytest.fixture(scope="module")
-def prometheus(cluster: Cluster, router: Bird, tmp_path_factory: pytest.TempPathFactory) -> Iterator[Prometheus]:
+def prometheus(cluster: Cluster, router: Bird, second_router: Bird, tmp_path_factory: pytest.TempPathFactory) -> Iterator[Prometheus]:
     folder, port, name = tmp_path_factory.mktemp("prometheus"), free_port(), "e2e-prometheus"
     cluster.kubectl("-n", SYSTEM, "create", "serviceaccount", name)
     [role, binding] = [line.replace("monitoring:prometheus", f"{SYSTEM}:{name}") for line in commands()]
