@@ -102,6 +102,7 @@ PARTS = (
     Part("gateways", (*WIRE, *OUTAGES), cluster=CONTAINERS),
     Part("many-vpcs", MANY_VPCS, cluster=CONTAINERS),
     Part("bgp-kernel", (*files("e2e", "tenant_networks"), *files("machines", "routed_paths")), cluster=Options(nodes=1, machines=2)),
+    Part("domains-kernel", files("e2e", "domains"), keyword="new_pod or custom_vpc or killed or both or ovs-ovn", cluster=MIXED),
     Part("soak", files("soak", "second_day"), cluster=CONTAINERS),
     Part("specs", how="specs", cluster=CONTAINERS, choice=specs.THE_REST),
     Part("specs-serial", how="specs", cluster=CONTAINERS, choice=specs.SERIAL),
