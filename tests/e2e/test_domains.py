@@ -220,8 +220,9 @@ def test_no_first_connection_fails_through_a_restart(
     [client] = cluster.run_pods(namespace, idle_pod(namespace))
     cluster.settle()
     first, last = cluster.families[0], cluster.families[-1]
-    allowed = connecting(cluster, client, ALLOWED, first, least=1000, pause=0.01, patience=20)
-    denied = connecting(cluster, client, DENIED, last, least=10, patience=0.1)
+    least, pause = (30, 1.0) if cluster.plan.machines else (1000, 0.01)  # an emulated machine manages five a second, with nothing else
+    allowed = connecting(cluster, client, ALLOWED, first, least=least, pause=pause, patience=20)
+    denied = connecting(cluster, client, DENIED, last, least=10, pause=5 * pause, patience=0.1 + pause)
     allowed.wait_for("connected")
     RESTARTS[restart](cluster)
     cluster.settle()
