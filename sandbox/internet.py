@@ -81,7 +81,10 @@ async def serve(versions: Iterable[int]) -> None:
     for version in versions:
         run(["ip", "route", "replace", "local", str(BLOCKS[version]), "dev", "lo"])
     datagrams = socket.socket(socket.AF_INET6, socket.SOCK_DGRAM)
-    datagrams.bind(("::", DNS_PORT))
+    try:
+        datagrams.bind(("::", DNS_PORT))
+    except OSError as error:
+        raise SystemExit(f"loom: port {DNS_PORT}: {error.strerror}; `./loom internet` or a test may be running already") from None
     listener = socket.create_server(("::", DNS_PORT), family=socket.AF_INET6, dualstack_ipv6=True)
     with closing(await asyncio.start_server(_serve_web, port=WEB_PORT)):
         print(

@@ -49,7 +49,8 @@ while (count := count + 1) <= least or not select.select([sys.stdin], [], [], 0)
 @pytest.fixture(scope="module", autouse=True)
 def the_internet(cluster: Cluster) -> Iterator[None]:
     server = Stream(internet.argv(cluster.plan))
-    assert "serve HTTP" in server.next_line()
+    first_line = server.next_line()
+    assert "serve HTTP" in first_line, first_line
     yield
     server.process.terminate()
     server.end()
