@@ -6,6 +6,7 @@ The tests run in their order on one cluster. They print how long each client of 
 from __future__ import annotations
 
 import json
+import re
 import time
 from collections.abc import Callable, Iterator, Sequence
 from concurrent.futures import ThreadPoolExecutor
@@ -31,6 +32,7 @@ FOLDER = "/etc/origin/ovn"
 DATABASES = {"nb": "OVN_Northbound", "sb": "OVN_Southbound"}
 CUT = """nft 'add table inet cut; add chain inet cut in { type filter hook input priority -9; }
 add rule inet cut in iifname != lo tcp dport 6641-6644 drop; add rule inet cut in iifname != lo tcp sport 6641-6644 drop'"""
+BEFORE_THE_PROBE = 100  # seconds. After 120 the southbound database drops a silent client by itself
 KILL = "ps -o ppid= $server >/run/ovn/keeper; kill -STOP $(</run/ovn/keeper); kill -KILL $server"  # its keeper would start it again
 
 
@@ -91,7 +93,7 @@ def churn(cluster: Cluster, nodes: Sequence[str]) -> Iterator[None]:
     print(f"seconds until new Pods were ready: {[*rounds, new_pods(cluster, nodes)]}")
 
 
-def await_clients(cluster: Cluster, database: str, faulty: str) -> None:
+def await_clients(cluster: Cluster, database: str, faulty: str, seconds: float = BEFORE_THE_PROBE) -> None:
     """Prints the seconds from now until another member leads, and until each kind of client works again."""
     began, others = time.monotonic(), [pod for node, pod in members(cluster).items() if node != faulty]
     name = f"vpc-{uuid4().hex[:6]}"
@@ -100,7 +102,7 @@ def await_clients(cluster: Cluster, database: str, faulty: str) -> None:
         return not run(cluster.exec_argv(others[0], ["ovn-nbctl", "--no-leader-only", "-t2", f"--wait={wait}", "sync"]))
 
     def seconds_until(condition: Callable[[], bool], what: str) -> float:
-        cluster.eventually(condition, what)
+        cluster.eventually(condition, what, seconds)
         return round(time.monotonic() - began, 1)
 
     cluster.create(custom("Vpc", name))
@@ -155,19 +157,45 @@ def test_the_leader_fails(cluster: Cluster, fault: str, database: str) -> None:
     check_healed(cluster)
 
 
+def northd(cluster: Cluster, node: str, command: str) -> str:
+    return run(cluster.exec_argv(members(cluster)[node], ["ovs-appctl", "-t/run/ovn/ovn-northd.ctl", command]))
+
+
+def line_up_northds(cluster: Cluster, *nodes: str) -> None:
+    """Makes them ask for the southbound lock in this order, so that the first is active."""
+    for node in nodes:
+        northd(cluster, node, "pause")
+    for node in nodes:
+        northd(cluster, node, "resume")
+        northd(cluster, node, "status")  # by this answer it has sent its request
+    cluster.eventually(lambda: "active" in northd(cluster, nodes[0], "status"), f"an active ovn-northd on {nodes[0]}")
+
+
+def test_the_northd_that_is_next_in_line_is_cut_off(cluster: Cluster) -> None:
+    """It gets the lock only when the leader has known for a while that its node is silent."""
+    first = leader(cluster, "sb")
+    silent, last = sorted(members(cluster).keys() - {first})
+    line_up_northds(cluster, first, silent, last)
+
+    def has_long_been_silent() -> bool:
+        silences = re.findall(r"last msg (\d+) ms", raft_status(cluster, members(cluster)[first], "sb"))
+        return max(map(int, silences)) > 20_000
+
+    try:
+        cluster.on(silent, "sh", "-c", CUT)
+        cluster.eventually(has_long_been_silent, "several readiness probes of the leader")
+        northd(cluster, first, "exit")
+        await_clients(cluster, "sb", silent, seconds=BEFORE_THE_PROBE - 30)
+    finally:
+        cluster.on(silent, "nft", "delete table inet cut")
+    check_healed(cluster)
+
+
 def test_the_active_northd_is_cut_off(cluster: Cluster) -> None:
     """It holds a lock on the southbound leader, which is on another node."""
-
-    def northd(node: str, command: str) -> str:
-        return run(cluster.exec_argv(members(cluster)[node], ["ovs-appctl", "-t/run/ovn/ovn-northd.ctl", command]))
-
-    def active() -> list[str]:
-        return [node for node in members(cluster) if "active" in northd(node, "status")]
-
-    if active() == [first := leader(cluster, "sb")]:
-        northd(first, "exit")
-    cluster.eventually(lambda: active() not in ([], [first]), "an active ovn-northd beside a follower")
-    [node] = active()
+    first = leader(cluster, "sb")
+    node, other = sorted(members(cluster).keys() - {first})
+    line_up_northds(cluster, node, other, first)
     try:
         cluster.on(node, "sh", "-c", CUT)
         await_clients(cluster, "sb", node)

@@ -30,7 +30,7 @@ OVS, OVN = "/run/openvswitch", os.environ.get("RUN_DIR", "/run/ovn")
 TIMEOUT = 10.0  # seconds that a daemon has for an answer
 MAX_LOG = 25 << 20  # bytes; one older file is kept
 NORTHD_STARTS = 3  # seconds in which a new ovn-northd connects
-FOLLOWERS: set[str] = set()  # those that this member heard at the last probe, if it leads the southbound database
+FOLLOWERS: set[str] = set()  # those that this member has heard as the southbound leader, since it last dropped its clients
 IN_CLUSTER = "," in os.environ.get("NODE_IPS", "")
 LONGEST_FAILOVER = 15  # seconds in which a client finds another member of the same Raft cluster
 MIN_ROOM = 1 << 20  # bytes
@@ -232,12 +232,18 @@ def raft_peers(name: str, database: str) -> tuple[str, set[str]]:
 
 
 def free_northd_lock() -> None:
-    """The ovn-northd of a master that has gone silent would keep the southbound lock until its connection times out, after two minutes."""
+    """Drops the southbound leader's clients if the ovn-northd of a silent master may have the lock. It would keep it for two minutes.
+
+    While our own is active it does not, but it may be next in line. So a silent follower is remembered until then.
+    """
     leader, heard = raft_peers("sb", "OVN_Southbound")
-    if leader == "self" and FOLLOWERS - heard and "standby" in str(call(f"{OVN}/ovn-northd.ctl", "status")):
+    if leader != "self":
+        FOLLOWERS.clear()
+        return
+    if FOLLOWERS - heard and "standby" in str(call(f"{OVN}/ovn-northd.ctl", "status")):
         call(f"{OVN}/ovnsb_db.ctl", "ovsdb-server/reconnect")
-    FOLLOWERS.clear()
-    FOLLOWERS.update(heard if leader == "self" else ())
+        FOLLOWERS.clear()
+    FOLLOWERS.update(heard)
 
 
 def hurry_northd() -> None:
