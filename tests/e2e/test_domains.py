@@ -167,10 +167,10 @@ def test_the_tutorial_locks_down_a_shop_without_a_failed_request(cluster: Cluste
 @pytest.mark.alone
 @pytest.mark.on_demand
 def test_new_rules_apply_while_a_policy_cuts_kube_ovn_fqdn_off(cluster: Cluster, namespace: str) -> None:
-    own_pods = "--selector=app=kube-ovn-fqdn"
+    its_pod = ("pod", "--selector=app=kube-ovn-fqdn", "--field-selector=spec.nodeName=node2")  # that on node1 may reach its own node
     cluster.create(network_policy("cut-off", SYSTEM, podSelector={"matchLabels": {"app": "kube-ovn-fqdn"}}, policyTypes=["Egress"]))
     try:
-        cluster.kubectl("-n", SYSTEM, "wait", "--for=condition=Ready=false", "--timeout=180s", "pod", own_pods)
+        cluster.kubectl("-n", SYSTEM, "wait", "--for=condition=Ready=false", "--timeout=180s", *its_pod)
         cluster.create(shop_only(namespace))
         [client] = cluster.run_pods(namespace, idle_pod(namespace))
         cluster.settle()
@@ -178,7 +178,7 @@ def test_new_rules_apply_while_a_policy_cuts_kube_ovn_fqdn_off(cluster: Cluster,
         through_the_return = connecting(cluster, client, ALLOWED, cluster.families[0], least=20, pause=0.05, patience=5)
     finally:
         cluster.kubectl("-n", SYSTEM, "delete", "networkpolicy", "cut-off")
-    cluster.kubectl("-n", SYSTEM, "wait", "--for=condition=Ready", "--timeout=180s", "pod", own_pods)
+    cluster.kubectl("-n", SYSTEM, "wait", "--for=condition=Ready", "--timeout=180s", *its_pod)
     assert outcomes(through_the_return.end()).keys() == {"connected"}
 
 
