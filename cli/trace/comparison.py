@@ -10,7 +10,7 @@ from itertools import zip_longest
 from msgspec import structs
 
 from ovnloom.cli.trace import flows, live
-from ovnloom.cli.trace.ends import TraceRequest
+from ovnloom.cli.trace.ends import AddressEnd, TraceRequest
 from ovnloom.cli.trace.flows import Answer, Probe
 from ovnloom.cli.trace.journey import AskPlugins, Choice, Journey, Outcome, Passage, alternatives, travel
 from ovnloom.cli.trace.live import Binding, Database, TraceResult
@@ -337,7 +337,9 @@ def summary(comparison: TraceComparison) -> tuple[str, str]:
     """Who sends what to whom, by names and by addresses."""
     asked, packet = comparison.asked, comparison.packet
     number = comparison.journey.sent.port  # a pod or node may have translated that of the packet
-    port = f":{number}" if number else ""
-    names = f"{asked.source} -> {asked.target}{port} ({packet.protocol})"
+    receiver = str(asked.target)
+    if number:
+        receiver = socket(asked.target.address, number) if isinstance(asked.target, AddressEnd) else f"{receiver}:{number}"
+    names = f"{asked.source} -> {receiver} ({packet.protocol})"
     target = socket(packet.dst, packet.port) if packet.port else str(packet.dst)
     return names, f"{packet.src} -> {target}"

@@ -161,6 +161,7 @@ def test_who_is_meant(world: FakeCluster) -> None:
     stranger = traced(world, "198.51.100.7", "default/b:80")
     assert (stranger.packet.inport, stranger.desired.verdict) == ("node-n2", Verdict.DROPPED)
     assert "198.51.100.7 is no address of the cluster: it comes in by the node of its target" in report.text(stranger)
+    assert report.text(traced(world, "default/six", "[2001:db8::1]:80")).startswith("pod/default/six -> [2001:db8::1]:80 (tcp)")
     by_address = traced(world, "default/a", f"{host.packet.dst}")
     assert by_address.packet.inport == "a.default"
     service = traced(world, "default/a", "svc/default/web:80")
