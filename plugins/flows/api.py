@@ -190,6 +190,9 @@ class FlowsApi:
         annotated = (node.metadata.annotations.get(CIDR, "") for node in self._caches[NODES].all())
         return next(filter(net.family, annotated), "").split(",")
 
+    def _has_lost_lately(self) -> bool:
+        return self._collector.lost_at > time.time() - 300
+
     def _warnings(self, rights: Rights) -> list[str]:
         """Why flows may be missing now."""
         collector, warnings = self._collector, list(self._rules.problems.values())
@@ -197,7 +200,7 @@ class FlowsApi:
         if silent := sorted(nodes.difference(collector.nodes)):
             which = f": {', '.join(silent[:5])}; if that lasts, see the log of kube-ovn-cni there" if rights.may_list("nodes") else ""
             warnings.append(f"{len(silent)} of {len(nodes)} nodes do not report flows{which}")
-        if collector.lost_at > time.time() - 300:
+        if self._has_lost_lately():
             warnings.append(
                 "in the last 5 minutes some Pods had more new connections than are sampled, so counts are too low and rare flows may be "
                 "missing; the setting `rate` of the plugin flows raises that limit"
@@ -209,7 +212,7 @@ class FlowsApi:
         collector = self._collector
         started = time.strftime("%Y-%m-%d %H:%M UTC", time.gmtime(collector.started))
         gaps = [f"the record begins at {started}; connections that were opened before are not in it"]
-        if collector.lost:
+        if collector.lost and not self._has_lost_lately():  # else a warning says it
             gaps.append(
                 f"{collector.lost} samples of the cluster were beyond the limits; the setting `rate` of the plugin flows raises them"
             )
