@@ -61,6 +61,7 @@ class InMemory:
         self.fake, self._plugins = fake, plugins
         self._applied: dict[Identity, Manifest] = {}
         self._stopped = False
+        self._former_uids: set[str] = set()
 
     @property
     def caches(self) -> Mapping[str, Cache[Object]]:
@@ -99,7 +100,30 @@ class InMemory:
     def settle(self) -> None:
         if self._stopped:
             self.fake, self._stopped = self.fake.restarted(*self._plugins()), False
+        self._former_uids |= self._uids()
         self.fake.settle()
+        while self._collect_garbage():
+            self.fake.settle()
+
+    def _uids(self) -> set[str]:
+        uids = set[str]()
+        for cache in self.caches.values():
+            uids.update(obj.metadata.uid for obj in cache.all())
+        return uids
+
+    def _collect_garbage(self) -> bool:
+        """Deletes the objects whose owners have all been deleted, as Kubernetes does. Returns whether there were any."""
+        present = self._uids()
+        deleted = self._former_uids - present
+        self._former_uids |= present
+        found = False
+        for cache in self.caches.values():
+            for meta in [obj.metadata for obj in cache.all()]:
+                owners = {owner.uid for owner in meta.owner_references}
+                if owners and owners <= deleted and not meta.deletion_timestamp:
+                    self.fake.remove(cache.kind, meta.name, meta.namespace)
+                    found = True
+        return found
 
     def settle_statuses(self) -> None:
         self.fake.settle()

@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING, Any, cast
 
 import msgspec
 
+from ovnloom.core.base import net
 from ovnloom.core.kube.kinds import IPS, NODES, PODS, Ip
 from ovnloom.core.kube.names import ALLOCATED, ANNOTATION, IP_ADDRESS, LOGICAL_SWITCH, MAC_ADDRESS
 from ovnloom.core.process import admission
@@ -167,12 +168,24 @@ def _without_history(scenario: Scenario, cluster: Cluster, life: Life) -> FakeCl
         metadata = _identifying(stored)
         if manifest["kind"] == "Service" and not _has_pod_endpoint(cluster, life):
             metadata["annotations"] = {key: value for key, value in stored["metadata"].get("annotations", {}).items() if key == LAST_VPC}
-        fresh.put(merged(manifest, {"metadata": metadata}))
+        fresh.put(merged(manifest, {"metadata": metadata, **_former_gateway(manifest, stored)}))
     for ip in cast("list[Ip]", cluster.caches[IPS.resource].all()):
         fresh.put({"apiVersion": IPS.api_version, "kind": IPS.kind, **plain(ip)})
     fresh.settle()
     fresh.elapse(LONGEST_TOMBSTONE)  # objects that a plugin creates come one after the other
     return fresh
+
+
+def _former_gateway(manifest: Manifest, stored: Manifest) -> Manifest:
+    """Returns the ``excludeIps`` that the controller filled in for another gateway in the same block. That address stays reserved."""
+    if manifest["kind"] != "Subnet" or "excludeIps" in manifest.get("spec", {}):
+        return {}
+    spec = stored.get("spec", {})
+    excluded = spec.get("excludeIps") or []
+    is_of_the_gateway = set(excluded) <= set(spec.get("gateway", "").split(","))
+    if is_of_the_gateway or not all(net.contains(spec.get("cidrBlock", ""), address) for address in excluded):
+        return {}
+    return {"spec": {"excludeIps": excluded}}
 
 
 def _has_pod_endpoint(cluster: Cluster, life: Life) -> bool:

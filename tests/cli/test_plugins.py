@@ -32,7 +32,8 @@ def workshop(tmp_path: Path) -> Workshop:
     return Workshop(tmp_path)
 
 
-EXAMPLES = {path.name: path for path in sorted((ROOT / "examples").iterdir())} | {"beacon": ROOT / "tests" / "e2e" / "package"}
+PACKAGES = [project.parent for project in sorted(ROOT.glob("examples/*/pyproject.toml"))]
+EXAMPLES = {path.name: path for path in PACKAGES} | {"beacon": ROOT / "tests" / "e2e" / "package"}
 
 
 @on_demand

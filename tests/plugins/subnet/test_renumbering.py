@@ -246,6 +246,7 @@ def test_an_external_subnet_keeps_the_public_addresses() -> None:
 
 # The rows of interconnect list all blocks at once. In the examples of the other two, an author's route or one Pod's row names the block.
 WITHOUT_TWINS = ("interconnect", "dhcp", "vpc")
+OF_A_POD = "dhcpv4_options="  # a Pod stays in its block
 
 
 @pytest.mark.parametrize("name", sample(PLUGINS, "acl", "egressgateway", "gateway", "nat", "natgateway"))
@@ -259,6 +260,8 @@ def test_every_plugin_serves_both_blocks(name: str) -> None:
 
 def renumber_and_revert(plugin_name: str, original: Subnet) -> None:
     plugin, name = installed(plugin_name), original.metadata.name
+    is_of_a_tenant = name.startswith("t-")
+    prefix = "10.203.0" if is_of_a_tenant else "10.199.0"  # only tenants may use the blocks of their class
     agent = plugin.scenario().agent
     cluster = plugin.cluster(*plugin.example, manifest("IP", "stays.default", subnet=name))
 
@@ -266,19 +269,27 @@ def renumber_and_revert(plugin_name: str, original: Subnet) -> None:
         return row_facts(cluster.database.replica) | node_facts(agent, objects_in(cluster.caches))
 
     def twin(text: str) -> str:
-        return text.replace(old, new).replace(original.gateways[original.blocks[0]], "10.199.0.1")
+        return text.replace(old, new).replace(original.gateways[original.blocks[0]], f"{prefix}.1")
 
-    old, new = str(original.blocks[0]), f"10.199.0.0/{original.blocks[0].prefix}"
+    def renumber(block: str, gateway: str) -> None:
+        """Edits the Subnet, or the tenant's network for which it was made."""
+        if is_of_a_tenant:
+            [network] = [one for one in plugin.example if one.get("spec", {}).get("cidrBlock") == old]
+            cluster.apply({**network, "spec": {**network["spec"], "cidrBlock": block}})
+        else:
+            cluster.apply(subnet(block, name, gateway=gateway))
+
+    old, new = str(original.blocks[0]), f"{prefix}.0/{original.blocks[0].prefix}"
     before, cluster.failures = facts(), []
-    cluster.apply(subnet(twin(original.spec.cidr_block), name, gateway=twin(original.spec.gateway)))
+    renumber(twin(original.spec.cidr_block), twin(original.spec.gateway))
     assert not [failure for failure in cluster.failures if "is being renumbered" not in failure.message]
     of_old_block = {fact for fact in before if old in fact.place + fact.text}
-    of_new_block = {Fact(twin(fact.place), twin(fact.text)) for fact in of_old_block}
+    of_new_block = {Fact(twin(fact.place), twin(fact.text)) for fact in of_old_block if not fact.text.startswith(OF_A_POD)}
     assert plugin_name == "interconnect" or not of_old_block - facts()
     assert plugin_name in WITHOUT_TWINS or not of_new_block - facts()
     cluster = cluster.restarted()
     assert not cluster.units
-    cluster.apply(subnet(original.spec.cidr_block, name, gateway=original.spec.gateway))
+    renumber(original.spec.cidr_block, original.spec.gateway)
     assert not differences(before, facts())
 
 
