@@ -47,6 +47,10 @@ _NOT_MIGRATED = (
     "a policy allows this virtual machine DNS names, and their addresses do not follow a live migration; "
     "its connections to them stall until it resolves the names again (domains-migration in docs/limitations.md)"
 )
+_FLOWS_REPLACED = (
+    "ovn-controller restarted on this node, and for a moment DNS responses were not read for policies by DNS name; "
+    "if the Pod got a new address just then, it is blocked until the Pod resolves the name again"
+)
 _TOO_MANY = (
     "the Pods of its Namespace on this node have resolved more than {} addresses of domains in policies, "
     "so the oldest expire early; an administrator can raise fqdn.maxAddresses of the plugin acl"
@@ -162,7 +166,7 @@ class FqdnService:
         try:
             enforcer.install(self._write)
             self._replay(enforcer)
-            listener = partial(_Reinstaller, partial(enforcer.install, self._write))
+            listener = partial(_Reinstaller, partial(self._reinstall, enforcer))
             follow = partial(flow_monitor.follow, "fqdn", [flows.shared_flow_pattern(pipeline)], listener)
             async with asyncio.TaskGroup() as tasks:
                 tasks.create_task(flow_monitor.stay_connected(self._folder, "fqdn flows", follow))
@@ -172,6 +176,13 @@ class FqdnService:
         finally:
             self._enforcer = None
             ACTIVE.set(0)
+
+    def _reinstall(self, enforcer: Enforcer) -> None:
+        """Installs the flows that were deleted, and tells the Pods whose responses nobody read meanwhile."""
+        enforcer.install(self._write)
+        for port in self._ports():
+            if port.rules:
+                self._warn_now_and_then(port, _FLOWS_REPLACED, "DnsNotRead")
 
     def _replay(self, enforcer: Enforcer) -> None:
         """A Pod ignores a response that it gets twice, but waits seconds for one that is lost."""

@@ -226,6 +226,7 @@ async def test_its_flows_return_after_a_wipe_and_go_when_it_is_turned_off(bed: B
         await eventually(lambda: len(site.flows()) == installed)
         await site.live.settled()
         assert await site.connect("web", address)
+        assert site.events == [("web", "DnsNotRead")]
 
         running.cancel()
         await clean_up(site.node.home)
