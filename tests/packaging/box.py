@@ -17,6 +17,7 @@ SCRIPTS = Path(__file__).resolve().parents[2] / "deploy" / "image" / "scripts"
 CHECKOUT = SCRIPTS.parents[2]
 CENTRAL = CHECKOUT / "central"
 WITH_SOURCES = ("bash", "-c", 'PYTHONPATH=/opt/ovnloom/src${PYTHONPATH:+:$PYTHONPATH} exec "$@"', "-")  # as in the image
+DEFAULT_SIGNALS = ("env", "--default-signal")  # as in a container. A script cannot trap a signal that nohup has ignored
 PATH = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
 PATIENCE = 120.0  # seconds
 # Scripts at /mnt, state in /tmp and the usual folders; the root folder itself is shared with others and stays as it is.
@@ -63,7 +64,7 @@ class Box:
         return ["nsenter", "-t", self.pid, "-n", "-m", "-p", "--"]
 
     def words(self, program: tuple[str, ...]) -> list[str]:
-        return [*self.entry, "chroot", str(self.root), *WITH_SOURCES, *program]
+        return [*self.entry, "chroot", str(self.root), *DEFAULT_SIGNALS, *WITH_SOURCES, *program]
 
     def _done(self, program: tuple[str, ...], env: Mapping[str, str]) -> subprocess.CompletedProcess[str]:
         words, whole = self.words(program), {"PATH": PATH, **env}
