@@ -24,6 +24,7 @@ TABLES = (
     *("Logical_Router", "Logical_Router_Port", "Logical_Router_Static_Route", "NAT"),
 )
 VOLATILE = ("up", "dynamic_addresses", "external_ids", "options", "status", "_version")  # Neutron and OVN change these by themselves
+FIP_MAC = "neutron:fip_external_mac"  # Neutron writes this key into the NAT rules of all ports, not only its own
 CONFIG = """
 [DEFAULT]
 auth_strategy = noauth
@@ -152,7 +153,7 @@ def rows_of_neutron(nbctl: Callable[..., str]) -> dict[str, dict[str, Any]]:
         listing = json.loads(nbctl("--format=json", "--data=json", "list", table))
         for values in listing["data"]:
             row = dict(zip(listing["headings"], values, strict=True))
-            marks = json.dumps([row["external_ids"], row.get("name")])
+            marks = json.dumps([row["external_ids"], row.get("name")]).replace(FIP_MAC, "")
             if "neutron" in marks and "kube-ovn" not in marks and "ovnloom" not in marks:
                 rows[row["_uuid"][1]] = {column: value for column, value in row.items() if column not in VOLATILE}
     return rows
