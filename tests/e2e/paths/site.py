@@ -41,6 +41,7 @@ PODS_CPU_WEIGHT = "/sys/fs/cgroup/kubepods.slice/cpu.weight"
 WITHOUT_READY = ("Namespace", "NetworkAttachmentDefinition", "Vlan", "Service")
 # Linux's defaults, in seconds. IPv6 also forgets a path MTU together with the neighbour entry of its gateway.
 PATH_MTU_LIFETIMES = {"net/ipv[46]/route/mtu_expires": 600, "net/ipv6/neigh/*/gc_stale_time": 60}
+UNUSED = 250  # the number of an address that nothing on a VLAN has
 Item = TypeVar("Item")
 
 
@@ -142,6 +143,20 @@ class Site:
                 undo.callback(cluster.on, node, "tee", PODS_CPU_WEIGHT, stdin=cluster.on(node, "cat", PODS_CPU_WEIGHT))
                 cluster.on(node, "tee", PODS_CPU_WEIGHT, stdin="10000")
             yield self
+
+    @contextmanager
+    def unknown_host(self) -> Iterator[End]:
+        """Serves at new addresses on the external VLAN, which no router has resolved and no flow cache holds."""
+        external = self.network.external
+        host = self.host(external.vlan)._replace(addresses=external.at(UNUSED))
+        space = self.cluster.plan.space(host.name)
+        lines = wires.address_lines(self.cluster.plan, "eth0", in_vlan(external.vlan, UNUSED), in_vlan6(external.vlan, UNUSED))
+        wires.ip(space, *lines)
+        try:
+            self.probes.serve([(host, PORT)])
+            yield host
+        finally:
+            wires.ip(space, *(line.replace("addr add", "addr del").removesuffix(" nodad") for line in lines))
 
     def create_at_once(self, objects: Sequence[Json]) -> None:
         all_at_once(self.cluster.create, objects)

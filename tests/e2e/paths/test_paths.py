@@ -149,8 +149,8 @@ def test_a_burst_to_an_unresolved_next_hop_is_cut(batch: Batch) -> None:
     site, _ = batch
     own = (case for case in all_cases(site) if not case.way and case.passes and not case.request.size)
     case = next(case for case in own if case.server.target.way_out == WayOut.SNAT_RULE and case.request.protocol == "udp")
-    site.cluster.southbound("--all", "destroy", "MAC_Binding")
-    site.settle()
-    assert any(outcome.failure for outcome in verdicts.ask(site, [case] * 8, MAY_BE_LOST))
-    faults, _ = verdicts.judge(site, [case] * 8)
-    assert not faults
+    with site.unknown_host() as host:
+        request = case.request._replace(address=host.addresses[case.request.family])
+        burst = [case._replace(request=request)] * 8
+        assert any(outcome.failure for outcome in verdicts.ask(site, burst, MAY_BE_LOST))
+        assert not any(outcome.failure for outcome in verdicts.ask(site, burst))
