@@ -10,6 +10,8 @@ from itertools import product as pairs
 from pathlib import Path
 from string import Template
 
+import yaml
+
 from ovnloom.sandbox import product
 from ovnloom.sandbox.cluster import in_lan, kubectl, kubectl_argv, kubernetes_environment
 from ovnloom.sandbox.command import CommandFailed, run
@@ -105,10 +107,14 @@ def helm(plan: Plan, *values: Path, chart: Path = CHART) -> None:
 
 
 def _unknown_to(chart: Path) -> set[str]:
-    plugins = {file.stem for file in CHART.glob("manifests/*")} - {file.stem for file in chart.glob("manifests/*")}
-    speaker = chart / "manifests/speaker.yaml"
-    can_learn = speaker.exists() and "learnRoutes" in speaker.read_text()
-    return plugins if can_learn else {*plugins, "learnRoutes"}
+    """Returns the plugins and settings of the sandbox that the chart of an earlier release lacks."""
+    enabled = yaml.safe_load((chart / "values.yaml").read_text())["config"]["plugins"]
+    manifests = {file.stem: file.read_text() for file in chart.glob("manifests/*")}
+    unknown = {file.stem for file in CHART.glob("manifests/*")} - {*enabled, *manifests}
+    for plugin, setting in (("speaker", "learnRoutes"), ("acl", "fqdn")):
+        if setting not in manifests.get(plugin, ""):
+            unknown.add(setting)
+    return unknown
 
 
 def run_helm(plan: Plan, *arguments: str) -> str:

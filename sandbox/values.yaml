@@ -18,7 +18,9 @@ config:
     - subnet
     - node
     - service
-    - acl: {dnsServers: ["$dns"], fqdn: {enabled: true}}  # the nodes name no server
+    - acl:
+        dnsServers: ["$dns"]  # the nodes name no server
+        fqdn: {enabled: true}
     - speaker:  # runs on nodes with the label ovn.kubernetes.io/bgp=true; BGP may run on the hosts `out` and `router`
         clusterAs: 65000
         neighborAs: 65001

@@ -19,6 +19,7 @@ from ovnloom.sdk.names import LOGICAL_ROUTER
 from ovnloom.sdk.workloads import TEMPLATE_HASH
 from tests.e2e.cluster import SYSTEM, TOOLS, Cluster, Json, namespace_spec, pod_spec, yaml_stream
 from tests.e2e.test_outages import EGRESS, NAT, OVN, Scene, custom, scene
+from tests.plugins.acl.words import network_policy
 from tests.upgrade.released import UPGRADE, Release, build_release, check_after, running
 from tests.upgrade.traffic import ECHO, ECHO_PORT, Traffic, cluster_ip_paths, inside
 
@@ -49,13 +50,16 @@ def dns(scene: Scene) -> Iterator[None]:
 
 @pytest.fixture(scope="module")
 def to_a_service(cluster: Cluster) -> Traffic:
+    """Has connections to a Service, and packets to its Pod that a NetworkPolicy forbids."""
     spec = {"selector": {"pod": "server"}, "ports": [{"port": ECHO_PORT}]}
     service = {"apiVersion": "v1", "kind": "Service", "metadata": {"name": "server", "namespace": "shop"}, "spec": spec}
-    cluster.create(namespace_spec("shop"), service)
-    nodes = {"client": "node1", "server": "node2"}
-    client, _ = cluster.run_pods("shop", *(pod_spec("shop", name, node=node, image=TOOLS, command=ECHO) for name, node in nodes.items()))
+    only_the_client = [{"from": [{"podSelector": {"matchLabels": {"pod": "client"}}}]}]
+    cluster.create(namespace_spec("shop"), service, network_policy("server", "shop", ingress=only_the_client))
+    nodes = {"client": "node1", "server": "node2", "stranger": "node3"}
+    pods = [pod_spec("shop", name, node=node, image=TOOLS, command=ECHO) for name, node in nodes.items()]
+    client, server, stranger = cluster.run_pods("shop", *pods)
     address = cluster.get("service", "server", "shop")["spec"]["clusterIP"]
-    return Traffic(cluster, cluster_ip_paths(inside(cluster, client), address))
+    return Traffic(cluster, cluster_ip_paths(inside(cluster, client), address), {"forbidden by a policy": (stranger, server)})
 
 
 def templates(cluster: Cluster) -> dict[str, Json]:
