@@ -3,14 +3,13 @@
 from __future__ import annotations
 
 import json
+import re
 from collections.abc import Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager, suppress
 from itertools import product as pairs
 from pathlib import Path
 from string import Template
-
-import yaml
 
 from ovnloom.sandbox import product
 from ovnloom.sandbox.cluster import in_lan, kubectl, kubectl_argv, kubernetes_environment
@@ -108,7 +107,8 @@ def helm(plan: Plan, *values: Path, chart: Path = CHART) -> None:
 
 def _unknown_to(chart: Path) -> set[str]:
     """Returns the plugins and settings of the sandbox that the chart of an earlier release lacks."""
-    enabled = yaml.safe_load((chart / "values.yaml").read_text())["config"]["plugins"]
+    [listed] = re.findall(r"^  plugins: \[(.*)\]", (chart / "values.yaml").read_text(), re.MULTILINE)
+    enabled = listed.split(", ")
     manifests = {file.stem: file.read_text() for file in chart.glob("manifests/*")}
     unknown = {file.stem for file in CHART.glob("manifests/*")} - {*enabled, *manifests}
     for plugin, setting in (("speaker", "learnRoutes"), ("acl", "fqdn")):
