@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import json
 import os
+import re
 from collections.abc import Iterator
 
 import pytest
@@ -25,12 +26,12 @@ from tests.upgrade.traffic import ECHO, ECHO_PORT, Traffic, cluster_ip_paths, in
 
 __all__ = ["scene"]
 pytestmark = pytest.mark.node
-RELEASE_0_3 = "ba2bcd44"
+RELEASE_0_1, RELEASE_0_3 = "55e9cad0", "ba2bcd44"
 
 
 @pytest.fixture(scope="module")
 def release() -> Release:
-    return build_release(default_cache(), os.environ.get("OVNLOOM_UPGRADE_FROM", "55e9cad0"))
+    return build_release(default_cache(), os.environ.get("OVNLOOM_UPGRADE_FROM", RELEASE_0_1))
 
 
 @pytest.fixture(scope="module")
@@ -74,6 +75,17 @@ def templates(cluster: Cluster) -> dict[str, Json]:
     return found
 
 
+def approve_held_deletions(cluster: Cluster) -> None:
+    """Shows the limitation rollback-held-rows, and takes the step of the manual."""
+    in_controller = ("-n", SYSTEM, "exec", "deployment/kube-ovn-controller", "--")
+
+    def held() -> list[str]:
+        return re.findall(r"ovnloom approve (\w+)", cluster.kubectl(*in_controller, "sh", "-c", "ovnloom status 2>&1 || true"))
+
+    cluster.eventually(held, "deletions that wait for approval")
+    cluster.kubectl(*in_controller, "ovnloom", "approve", held()[0])
+
+
 def switch_to(scene: Scene, tag: str, *helm: str, connected: tuple[str, ...] = (OVN, NAT)) -> None:
     """Runs Helm under traffic to the Vpcs *connected*. Afterwards the gateways have the image *tag*, and a new Pod has a network."""
     cluster = scene.cluster
@@ -86,6 +98,8 @@ def switch_to(scene: Scene, tag: str, *helm: str, connected: tuple[str, ...] = (
         install.wait_rollout(cluster.plan)
         cluster.eventually(all_have_it, f"gateways with the image {tag}", 300)
         scene.wait_for_replicas()
+        if tag.startswith(RELEASE_0_1):
+            approve_held_deletions(cluster)
         if tag == "dev":
             scene.check()
         else:
