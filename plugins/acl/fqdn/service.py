@@ -48,8 +48,8 @@ _NOT_MIGRATED = (
     "its connections to them stall until it resolves the names again (domains-migration in docs/limitations.md)"
 )
 _FLOWS_REPLACED = (
-    "ovn-controller restarted on this node, and for a moment DNS responses were not read for policies by DNS name; "
-    "if the Pod got a new address just then, it is blocked until the Pod resolves the name again"
+    "this node's flows were replaced, as when ovn-controller starts, and for a moment DNS responses were not read for policies by "
+    "DNS name; if the Pod got a new address just then, it is blocked until the Pod resolves the name again"
 )
 _TOO_MANY = (
     "the Pods of its Namespace on this node have resolved more than {} addresses of domains in policies, "
