@@ -121,8 +121,12 @@ class FqdnService:
             return [f"rules by DNS name match nothing: {self._watch.current.reason}"]
         if self._election.stale:
             return [_STALE]
-        is_connected = self._writer and self._has_ports.is_set() and self._watch.current
-        return [] if is_connected else ["it is not connected to the switch"]
+        if not self._writer or not self._has_ports.is_set():
+            return ["it is not connected to the switch"]
+        # Beside another CNI plugin, a node without secondary interfaces has no logical flows, and nothing to serve.
+        if self._watch.current is None and self._ports():
+            return ["it waits for the flows of ovn-controller"]
+        return []
 
     async def run(self) -> None:
         """Runs until cancelled. The flows stay, for the process that takes over."""

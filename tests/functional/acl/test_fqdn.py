@@ -3,17 +3,19 @@
 from __future__ import annotations
 
 import asyncio
+from pathlib import Path
 from typing import Any
 
 import pytest
 
 from ovnloom.plugins.acl.fqdn.enforcer import RESPONSES
-from ovnloom.plugins.acl.fqdn.service import clean_up
+from ovnloom.plugins.acl.fqdn.service import FqdnService, Limits, clean_up, kinds
 from ovnloom.plugins.acl.model import NETWORK_POLICIES
 from ovnloom.plugins.node.plugin import NodePlugin
 from ovnloom.plugins.node.settings import NodeConfig
 from ovnloom.sandbox.internet import MANY
 from ovnloom.sdk import ClusterConfig
+from ovnloom.sdk.kubernetes import Caches
 from ovnloom.sdk.names import AUDIT
 from ovnloom.sdk.testing import pod
 from tests.agent.conftest import Bed, a_node, bed
@@ -183,6 +185,29 @@ async def test_no_response_is_lost_when_another_process_takes_over(bed: Bed) -> 
             assert all(outcomes) and not connecting.done()
         await site.live.settled()
         assert await site.connect("web", earlier)
+
+
+async def test_it_is_ready_on_a_node_without_ovn_ports_and_starts_with_the_first(bed: Bed) -> None:
+    """Beside another CNI plugin, a node has no logical flows until a Pod gets a secondary interface."""
+    folders = {"folder": bed.node.home, "ovn_folder": bed.node.home}
+    service = FqdnService(Caches(kinds("node1")), Limits(600, 5000), print, backup=False, **folders)
+    assert service.problems() == ["it is not connected to the switch"]
+    async with asyncio.TaskGroup() as tasks:
+        running = tasks.create_task(service.run())
+        await eventually(lambda: not service.problems())
+        assert not service.is_active
+        async with domains_site(bed):
+            await eventually(lambda: service.is_active)
+            assert not service.problems()
+        running.cancel()
+
+
+async def test_it_is_not_ready_for_pods_while_it_does_not_know_ovn_s_tables(bed: Bed, tmp_path: Path) -> None:
+    async with domains_site(bed) as site, asyncio.TaskGroup() as tasks:
+        service = FqdnService(site.caches, Limits(600, 5000), print, backup=False, folder=bed.node.home, ovn_folder=tmp_path)
+        running = tasks.create_task(service.run())
+        await eventually(lambda: service.problems() == ["it waits for the flows of ovn-controller"])
+        running.cancel()
 
 
 async def test_a_response_passes_unread_while_the_flows_are_gone(bed: Bed) -> None:
