@@ -147,6 +147,11 @@ class ConditionedNode(Node):
         """Whether the Node's condition ``Ready`` is true or missing."""
         return all(one.status == "True" for one in self.status.conditions if one.type == "Ready")
 
+    @property
+    def unreachable(self) -> bool:
+        """Whether its kubelet has stopped reporting. A node that reports that it is not ready usually still forwards packets."""
+        return any(one.status == "Unknown" for one in self.status.conditions if one.type == "Ready")
+
 
 class StatefulSetOrdinals(msgspec.Struct, rename="camel"):
     start: int = 0

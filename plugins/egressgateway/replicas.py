@@ -29,11 +29,16 @@ class Replica(NamedTuple):
     sessions: Sequence[bfd.Session] = ()
     why_cut_off: str = ""
     filtered_by: str = ""  # a message, if policies drop some of what it forwards
+    node_ready: bool = True
 
     @property
     def session(self) -> bfd.Session | None:
         """The session whose status decides."""
         return self.sessions[0] if self.sessions else None
+
+    @property
+    def fails_bfd(self) -> bool:
+        return self.session is not None and not self.session.is_up
 
     @property
     def name(self) -> str:
@@ -46,11 +51,15 @@ class Replica(NamedTuple):
     @property
     def problem(self) -> str:
         """Why it should get no traffic, as the end of a message; empty: it should."""
-        if self.why_cut_off and not self.why_not_running:
-            return f"is cut off from the external network: {self.why_cut_off}"
-        if self.why_not_running or self.session is None or self.session.is_up:
+        if self.why_not_running:
             return self.why_not_running
-        return f"does not answer BFD from node {self.session.node} (if that lasts, delete the Pod)"
+        if self.why_cut_off:
+            return f"is cut off from the external network: {self.why_cut_off}"
+        if not self.node_ready:
+            return f"is on node {self.node}, which is not ready"
+        if self.session and self.fails_bfd:
+            return f"does not answer BFD from node {self.session.node} (if that lasts, delete the Pod)"
+        return ""
 
 
 def is_configured_by_agent(pod: Pod) -> bool:
@@ -83,7 +92,9 @@ def replicas_of(setup: Setup, view: View, cluster: ClusterConfig) -> list[Replic
         internal, external = leases.get(setup.internal.metadata.name), leases.get(setup.external.metadata.name)
         if internal and external and not pod.metadata.deletion_timestamp:
             why_not_running, why_cut_off = _why_not_running(pod, view, cluster), why_pod_is_cut_off(pod, setup.external, view)
-            replicas.append(Replica(pod, internal, external, why_not_running, (), why_cut_off, filtered_by(internal, view)))
+            node = view.get(CONDITIONED_NODES, pod.spec.node_name)
+            node_ready = node is not None and node.ready
+            replicas.append(Replica(pod, internal, external, why_not_running, (), why_cut_off, filtered_by(internal, view), node_ready))
     if not setup.spec.bfd.enabled:
         return replicas
     monitors = bfd.monitors(setup, {replica.node for replica in replicas}, view)
@@ -98,11 +109,13 @@ def replicas_of(setup: Setup, view: View, cluster: ClusterConfig) -> list[Replic
 def active_replicas(replicas: Sequence[Replica]) -> list[Replica]:
     """The replicas that get traffic. If none answers BFD, the fault may be with the monitor, so all that run get it.
 
-    If all are cut off they keep it, too: it must not leave the Vpc by another way, with another address.
+    If all are cut off they keep it, too: it must not leave the Vpc by another way, with another address. A replica on a node that reports
+    that it is not ready gets it only if there is no better one.
     """
     running = [replica for replica in replicas if not replica.why_not_running]
     connected = [replica for replica in running if not replica.why_cut_off]
-    return [replica for replica in connected if not replica.problem] or connected or running
+    answering = [replica for replica in connected if not replica.fails_bfd]
+    return [replica for replica in answering if replica.node_ready] or answering or connected or running
 
 
 def _why_not_running(pod: Pod, view: View, cluster: ClusterConfig) -> str:
@@ -110,7 +123,7 @@ def _why_not_running(pod: Pod, view: View, cluster: ClusterConfig) -> str:
     if pod.status.phase != "Running":
         return "has not started yet"
     node = view.get(CONDITIONED_NODES, pod.spec.node_name)
-    if node is None or not node.ready:
+    if node is None or node.unreachable:
         return f"is on node {pod.spec.node_name}, which is not ready"
     if not is_configured_by_agent(pod) and not tenants.sends_as_anybody(pod, view, strict=tenants.strict(cluster, view)):
         return "was not made by ovnloom, and port security keeps it from forwarding; delete its Deployment"

@@ -154,8 +154,8 @@ def why_no_speaker(subnet: Subnet, config: SpeakerConfig, view: View) -> str:
 
 
 def speaker_of(node: ConditionedNode) -> Iterator[ManagedObject]:
-    """Yields the object in which the speaker on *node* reports. It goes with a node that is not Ready, and so do its routes."""
-    if node.metadata.labels.get(BGP) == "true" and node.ready:
+    """Yields the object in which the speaker on *node* reports. It goes with a node that is unreachable, and so do its routes."""
+    if node.metadata.labels.get(BGP) == "true" and not node.unreachable:
         metadata = {"name": node.metadata.name, "annotations": {OWNER_UID: node.metadata.uid}}
         manifest = {"apiVersion": BGP_SPEAKERS.api_version, "kind": BGP_SPEAKERS.kind, "metadata": metadata}
         yield ManagedObject(Key(BGP_SPEAKERS.resource, "", node.metadata.name), manifest)

@@ -25,7 +25,9 @@ from ovnloom.sdk import (
     ClusterConfig,
     ConditionedNode,
     Contribution,
+    Level,
     MapEntries,
+    Problem,
     Row,
     RowKey,
     Subnet,
@@ -58,6 +60,7 @@ class Gateway(NamedTuple):
     chassis: str
     ready: bool
     cut_off: bool = False  # from the external network
+    unreachable: bool = False
 
 
 class ExternalPort(NamedTuple):
@@ -151,7 +154,7 @@ def gateways(external_port: ExternalPort, view: View) -> Sequence[Gateway]:
     nodes = [node for node in candidates if _is_in_network(node, network)]
     nodes = nodes or [node for node in candidates if node.metadata.name in configured]  # listed nodes may be about to join the network
     usable = [
-        Gateway(node.metadata.name, chassis, node.ready, bool(why_node_is_cut_off(node, network)))
+        Gateway(node.metadata.name, chassis, node.ready, bool(why_node_is_cut_off(node, network)), node.unreachable)
         for node in nodes
         if (chassis := node.metadata.annotations.get(CHASSIS))
     ]
@@ -201,8 +204,19 @@ def contributions(external_port: ExternalPort, vpc: Vpc, view: View) -> Iterator
         yield from _too_big_policies(external_port, lease) if options else ()
         yield from _after_failover(external_port, view)
         _warn_of_second_gateway(external_port, gateway_nodes, view)
-        if all(gateway.cut_off or not gateway.ready for gateway in gateway_nodes):  # BGP then withdraws its addresses
-            yield MapEntries(RowKey("Logical_Router_Port", name), "external_ids", {NO_GATEWAY: "true"})
+        yield from _without_gateway(external_port, gateway_nodes, view)
+
+
+def _without_gateway(external_port: ExternalPort, gateway_nodes: Sequence[Gateway], view: View) -> Iterator[MapEntries]:
+    """Marks the port while none of its gateway nodes works, so that BGP withdraws its addresses."""
+    connected = [gateway for gateway in gateway_nodes if not gateway.cut_off]
+    if any(not gateway.unreachable for gateway in connected):
+        return
+    if connected:  # otherwise ``problems`` reports it
+        subnet, names = external_port.subnet.metadata.name, ", ".join(sorted(gateway.node for gateway in connected))
+        message = f"the gateway nodes for Subnet {subnet} are unreachable ({names}), and routed addresses through it are withdrawn"
+        view.warn(Problem(f"{message}; check the nodes and their kubelets", Level.WAITING))
+    yield MapEntries(RowKey("Logical_Router_Port", external_port.name), "external_ids", {NO_GATEWAY: "true"})
 
 
 def _warn_of_second_gateway(external_port: ExternalPort, gateway_nodes: Sequence[Gateway], view: View) -> None:

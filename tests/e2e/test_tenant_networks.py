@@ -125,6 +125,23 @@ def test_two_tenants_with_one_block_are_served_apart(cluster: Cluster, router: B
 
 
 @on_demand
+def test_a_public_address_outlasts_a_hang_of_the_container_runtime(cluster: Cluster, router: Bird) -> None:
+    address = public_address(cluster, SHOP)
+    settle(cluster, router, address)
+    withdrawn = router.removed
+    [containerd] = cluster.on("node3", "pidof", "containerd").split()
+    cluster.on("node3", "kill", "-STOP", containerd)
+    try:
+        cluster.wait("condition=Ready=False", "node/node3")
+        cluster.settle()
+        assert cluster.hostname("vlan10", address) == "web"
+    finally:
+        cluster.on("node3", "kill", "-CONT", containerd)
+        cluster.wait("condition=Ready", "node/node3")
+    assert router.removed == withdrawn
+
+
+@on_demand
 def test_a_load_balancer_has_an_address_of_the_pool(cluster: Cluster, router: Bird) -> None:
     def ingress() -> list[Json]:
         return list(cluster.get("service", "web", SHOP)["status"]["loadBalancer"].get("ingress", ()))

@@ -102,7 +102,7 @@ class FqdnService:
         self._election = Election(folder / _STATE, backup=backup)
         self._watch = PipelineWatch(folder, ovn_folder)
         self._switch: Tables = {table: {} for table in COLUMNS}
-        self._has_ports, self._ports_outdated, self._has_addresses = asyncio.Event(), asyncio.Event(), asyncio.Event()
+        self._switch_read, self._ports_outdated, self._has_addresses = asyncio.Event(), asyncio.Event(), asyncio.Event()
         self._writer: asyncio.StreamWriter | None = None
         self._enforcer: Enforcer | None = None  # while this process is the active one
         self._recent: deque[_Diverted] = deque(maxlen=_REPLAY_PACKETS)
@@ -121,7 +121,7 @@ class FqdnService:
             return [f"rules by DNS name match nothing: {self._watch.current.reason}"]
         if self._election.stale:
             return [_STALE]
-        if not self._writer or not self._has_ports.is_set():
+        if not self._writer or not self._switch_read.is_set():
             return ["it is not connected to the switch"]
         # Beside another CNI plugin, a node without secondary interfaces has no logical flows, and nothing to serve.
         if self._watch.current is None and self._ports():
@@ -135,7 +135,7 @@ class FqdnService:
             tasks.create_task(self._follow_switch())
             tasks.create_task(self._yield_while_stale())
             tasks.create_task(flow_monitor.stay_connected(self._folder, "fqdn", self._receive))
-            await self._has_ports.wait()
+            await self._switch_read.wait()
             await self._watch.keep(self._stand_by)
 
     async def _yield_while_stale(self) -> None:
@@ -220,7 +220,7 @@ class FqdnService:
             with suppress(ConnectionError):
                 async for tables in ovn.monitor(f"unix:{self._folder}/db.sock", "Open_vSwitch", COLUMNS, None, failover=False):
                     self._switch = tables
-                    self._has_ports.set()
+                    self._switch_read.set()
                     self._ports_outdated.set()
             await asyncio.sleep(_RECONNECT)
 

@@ -37,7 +37,7 @@ from tests.plugins.egressgateway.objects import (
     tracer_of,
 )
 from tests.plugins.vpc.objects import gateway as ready_node
-from tests.plugins.vpc.objects import manifest, physical
+from tests.plugins.vpc.objects import manifest, physical, without_runtime
 
 WEB = [{"podSelector": {"matchLabels": {"app": "web"}}}]
 ROUTED = [{"subnets": ["other"]}]
@@ -89,6 +89,21 @@ def test_a_replica_gets_traffic_from_its_start_until_its_deletion_begins() -> No
     assert hops(cluster) == [{address(cluster, "a")}] and not cluster.rows("Logical_Switch_Port")["a.team"]["port_security"]
     cluster.apply(pod("a", TEAM, finalizers=["example.com/wait"], deletionTimestamp="2026-01-01T00:00:00Z"))
     assert not hops(cluster) and cluster.pod_config("a", TEAM), "it forwards what is still on its way"
+
+
+def test_a_replica_on_a_node_that_reports_not_ready_is_the_last_resort() -> None:
+    cluster, a, b = two_replicas()
+    cluster.apply(without_runtime(ready_node(1)))
+    assert hops(cluster) == [{b}] and message(cluster).startswith("Pod a is on node n1, which is not ready;")
+    cluster.apply(ready_node(2, ready=False))
+    assert hops(cluster) == [{a}]
+
+
+def test_a_replica_that_answers_bfd_comes_first_even_if_its_node_reports_not_ready() -> None:
+    cluster, a, _ = two_replicas(bfd=BFD)
+    cluster.apply(without_runtime(ready_node(1)))
+    answer(cluster, "a")
+    assert hops(cluster) == [{a}]
 
 
 def test_a_gateway_with_an_error_still_fails_over_also_after_a_restart() -> None:

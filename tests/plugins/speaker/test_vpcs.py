@@ -21,7 +21,7 @@ from ovnloom.sdk.simulation.dry_run import plain
 from ovnloom.sdk.testing import FakeCluster, pod
 from tests.copies import built_once, default_cluster
 from tests.plugins.service.words import endpoint, piece, service
-from tests.plugins.vpc.objects import Manifest, gateway, manifest, physical, unplugged
+from tests.plugins.vpc.objects import Manifest, gateway, manifest, physical, unplugged, without_runtime
 
 SETTINGS = {"neighborAddress": ["192.0.2.254"], "extendedNexthop": True, "learnRoutes": ["10.50.0.0/15", "10.66.0.0/16", "fd50::/16"]}
 DEFAULT_ROUTES = [{"cidr": "0.0.0.0/0", "nextHopIP": "10.5.204.1"}, {"cidr": "::/0", "nextHopIP": "fd00:204::1"}]
@@ -113,6 +113,25 @@ def test_routes_outlast_one_gateway_node_but_not_the_last(fault: str) -> None:
     assert not routes(cluster)
     cluster.apply(speaking(1), unplugged(1, None))
     assert routes(cluster) == before
+
+
+def test_routes_stay_while_the_gateway_nodes_report_that_they_are_not_ready() -> None:
+    cluster = network()
+    cluster.apply(fip(), vpc("lime", admitted=True), inside("lime", announced=True))
+    before = routes(cluster)
+    cluster.apply(without_runtime(speaking(1)), without_runtime(speaking(2)))
+    assert before and routes(cluster) == before
+
+
+def test_a_vpc_says_that_its_gateway_nodes_are_unreachable() -> None:
+    """The limitation silent-kubelet."""
+    cluster = network()
+    cluster.apply(fip(), speaking(1, ready=False))
+    assert "unreachable" not in ready(cluster, VPCS, "blue")[1]
+    cluster.apply(speaking(2, ready=False))
+    assert "(n1, n2)" in ready(cluster, VPCS, "blue")[1] and not routes(cluster)
+    cluster.apply(speaking(2))
+    assert "unreachable" not in ready(cluster, VPCS, "blue")[1] and routes(cluster)
 
 
 def test_a_load_balancer_of_a_pool_is_announced_while_it_has_endpoints() -> None:
@@ -231,6 +250,8 @@ def test_a_vpc_learns_routes_within_its_filter() -> None:
 
     cluster.apply(report("n2", "10.50.1.0/24 via 192.0.2.253", "10.66.0.128/25 via 192.0.2.254"))
     assert learned("blue") == wanted, "no route takes traffic from the Vpc's own Subnets"
+    cluster.apply(without_runtime(speaking(1)))
+    assert learned("blue") == wanted, "the speaker still runs"
     cluster.apply(speaking(1, ready=False))
     assert learned("blue") == {"10.50.1.0/24 10.5.204.1"}
 

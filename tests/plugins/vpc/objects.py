@@ -34,6 +34,11 @@ def gateway(number: int, *networks: str, label: str = "true", ready: bool = True
     return made
 
 
+def without_runtime(made: Manifest) -> Manifest:
+    """Returns the Node *made* as its kubelet reports it while the container runtime is down."""
+    return {**made, "status": {**made["status"], "conditions": [{"type": "Ready", "status": "False"}]}}
+
+
 def unplugged(number: int, value: str | None = "true") -> Manifest:
     """Node ``n1`` reports that its NIC in ``net1`` has no carrier; with ``None`` that it is back."""
     return {
