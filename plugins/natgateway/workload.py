@@ -6,9 +6,10 @@ The chart's ``workloads-policy.yaml`` admits only such workloads.
 from __future__ import annotations
 
 import json
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from dataclasses import replace
 from hashlib import sha256
+from itertools import product
 from typing import Any
 
 import msgspec
@@ -50,7 +51,8 @@ MOUNTED_CONFIG, MOUNTED_PASSWORD = "ovnloom.io/mounted-config", "ovnloom.io/moun
 PLUGIN = "natgateway"
 LABEL = ANNOTATION + "vpc-nat-gw"
 USER = 65532
-NODE_FAILURES = ("node.kubernetes.io/not-ready", "node.kubernetes.io/unreachable")
+NODE_FAILURES = ("node.kubernetes.io/unreachable",)  # a node that reports that it is not ready usually still forwards
+FORMER_NODE_FAILURES = ("node.kubernetes.io/not-ready", *NODE_FAILURES)  # in the Pods of 0.3.0
 EVICTED_AFTER = 10  # seconds on a failed node, where Kubernetes would wait 300
 STATEFUL_SETS: Kind[Workload | StatefulSet] = replace(STATEFULSETS, struct=Workload)  # type: ignore[arg-type]  # another struct
 
@@ -75,22 +77,27 @@ def foreign_kind(gateway: Gateway, view: View) -> Kind[Any] | None:
 
 
 def workload(gateway: Gateway, settings: NatGatewayConfig, view: View, system_namespace: str) -> ManagedObject:
-    """A new image alone waits until the nodes are upgraded: a failover needs a standby, and agents and switches that run."""
+    """An upgrade alone waits until the nodes are upgraded: a failover needs a standby, and agents and switches that run."""
+    wanted, wanted_hash = _workload(gateway, settings, NODE_FAILURES, view)
     existing = view.get(kind_for(gateway), gateway.applied.workload_name, gateway.spec.namespace)
-    images = {container.image for container in existing.spec.template.spec.containers} - {settings.image} if existing else set()
-    if existing and images and existing.spec.replicas == gateway.spec.replicas and nodes_roll_out(view, system_namespace):
-        unchanged, template_hash = _workload(gateway, settings.model_copy(update={"image": images.pop()}), view)
-        if template_hash == existing.spec.template.metadata.annotations.template_hash:
+    if existing is None or existing.spec.replicas != gateway.spec.replicas:
+        return wanted
+    existing_hash = existing.spec.template.metadata.annotations.template_hash
+    if existing_hash == wanted_hash or not nodes_roll_out(view, system_namespace):
+        return wanted
+    for container, taints in product(existing.spec.template.spec.containers, (NODE_FAILURES, FORMER_NODE_FAILURES)):
+        unchanged, template_hash = _workload(gateway, settings.model_copy(update={"image": container.image}), taints, view)
+        if template_hash == existing_hash:
             return unchanged
-    return _workload(gateway, settings, view)[0]
+    return wanted
 
 
-def _workload(gateway: Gateway, settings: NatGatewayConfig, view: View) -> tuple[ManagedObject, str]:
-    """With the hash of its template."""
+def _workload(gateway: Gateway, settings: NatGatewayConfig, taints: Sequence[str], view: View) -> tuple[ManagedObject, str]:
+    """With the hash of its template. Its Pods soon leave a node that has one of *taints*."""
     kind, name, namespace = kind_for(gateway), gateway.applied.workload_name, gateway.spec.namespace
     labels = {"app": name, LABEL: "true"}
     node_labels = member_labels(gateway.lan, view) | member_labels(gateway.external, view)
-    annotations, pod = _annotations(gateway), _pod(gateway, settings, labels, node_labels)
+    annotations, pod = _annotations(gateway), _pod(gateway, settings, labels, node_labels, taints)
     interface = gateway.spec.external_subnet, gateway.applied.external_link, gateway.spec.no_default_eip  # only a new Pod gets another
     content = json.dumps([annotations, pod, interface], sort_keys=True)
     annotations[TEMPLATE_HASH] = sha256(content.encode()).hexdigest()[:12]
@@ -118,12 +125,14 @@ def _annotations(gateway: Gateway) -> dict[str, str]:
     return annotations
 
 
-def _pod(gateway: Gateway, settings: NatGatewayConfig, labels: Mapping[str, str], node_labels: Mapping[str, str]) -> dict[str, object]:
+def _pod(
+    gateway: Gateway, settings: NatGatewayConfig, labels: Mapping[str, str], node_labels: Mapping[str, str], taints: Sequence[str]
+) -> dict[str, object]:
     spec, affinity = gateway.spec, dict(gateway.spec.affinity)
     # Also for one replica: if it has to wait for former ones to end, the scheduler tries again at once only with a term of its own.
     apart, required = dict(affinity.get("podAntiAffinity") or {}), "requiredDuringSchedulingIgnoredDuringExecution"
     affinity["podAntiAffinity"] = {**apart, required: [*(apart.get(required) or ()), same_node(labels)]}
-    eviction = [Toleration(taint, "Exists", "", "NoExecute", EVICTED_AFTER) for taint in NODE_FAILURES if not _tolerates(gateway, taint)]
+    eviction = [Toleration(taint, "Exists", "", "NoExecute", EVICTED_AFTER) for taint in taints if not _tolerates(gateway, taint)]
     containers = [_container("vpc-nat-gw", ["sleep", "infinity"], settings, "4Mi", "32Mi")]
     volumes: list[object] = []
     if spec.bgp_speaker.enabled:

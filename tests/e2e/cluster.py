@@ -194,6 +194,18 @@ class Cluster:
         self.kubectl("-n", SYSTEM, "wait", f"--for={everywhere}", "daemonset", not_everywhere, f"--timeout={PATIENCE:.0f}s")
         self.kubectl("wait", "--for=condition=Ready", "node", "--all", f"--timeout={PATIENCE:.0f}s")
 
+    @contextmanager
+    def hanging_runtime(self, node: str) -> Iterator[None]:
+        """Freezes containerd on *node*, and enters the block when its kubelet reports that it is not ready."""
+        [containerd] = self.on(node, "pidof", "containerd").split()
+        self.on(node, "kill", "-STOP", containerd)
+        try:
+            self.wait("condition=Ready=False", f"node/{node}")
+            yield
+        finally:
+            self.on(node, "kill", "-CONT", containerd)
+            self.wait("condition=Ready", f"node/{node}")
+
     # commands
 
     def inside(self, pod: Pod, *argv: str, timeout: float = 120.0) -> str:

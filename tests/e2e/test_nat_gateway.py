@@ -3,10 +3,12 @@
 from __future__ import annotations
 
 import json
+import time
 from collections.abc import Iterator
 
 import pytest
 
+from ovnloom.plugins.natgateway.workload import EVICTED_AFTER
 from tests.e2e.cluster import AGNHOST, PORT, Cluster, Json, Pod, namespace_spec, pod_spec, subnet_spec, yaml_stream
 from tests.thorough import on_demand
 
@@ -104,15 +106,29 @@ def test_the_rules_outlive_the_active_pod(cluster: Cluster, db: Pod) -> None:
         check_rules(cluster, db, family)
 
 
-@on_demand
-def test_a_single_replica_moves_to_another_node(cluster: Cluster, db: Pod) -> None:
+def run_single_replica(cluster: Cluster, node: str) -> None:
     def pods() -> list[tuple[str, str]]:
         listed = cluster.all("pod", SYSTEM, f"--selector=app=vpc-nat-gw-{NAME}")
         return [(pod["spec"].get("nodeName", ""), pod["status"]["phase"]) for pod in listed]
 
+    spec = {"replicas": 1, "selector": [f"kubernetes.io/hostname: {node}"]}
+    cluster.kubectl("patch", "vpc-nat-gateways", NAME, "--type=merge", "-p", json.dumps({"spec": spec}))
+    cluster.eventually(lambda: pods() == [(node, "Running")], f"a single Pod on {node}")
+    wait_until_ready(cluster)
+
+
+@on_demand
+def test_a_single_replica_moves_to_another_node(cluster: Cluster, db: Pod) -> None:
     for node in ("node2", "node3"):
-        spec = {"replicas": 1, "selector": [f"kubernetes.io/hostname: {node}"]}
-        cluster.kubectl("patch", "vpc-nat-gateways", NAME, "--type=merge", "-p", json.dumps({"spec": spec}))
-        cluster.eventually(lambda node=node: pods() == [(node, "Running")], f"a single Pod on {node}")
-        wait_until_ready(cluster)
+        run_single_replica(cluster, node)
+        check_rules(cluster, db, cluster.families[0])
+
+
+@on_demand
+def test_a_single_replica_outlasts_a_hang_of_the_container_runtime(cluster: Cluster, db: Pod) -> None:
+    run_single_replica(cluster, "node3")
+    with cluster.hanging_runtime("node3"):
+        cluster.wait('jsonpath={.spec.taints[?(@.effect=="NoExecute")].key}=node.kubernetes.io/not-ready', "node/node3")
+        time.sleep(2 * EVICTED_AFTER)  # nothing signals that an eviction does not come
+        cluster.settle()
         check_rules(cluster, db, cluster.families[0])

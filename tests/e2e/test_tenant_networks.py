@@ -129,15 +129,9 @@ def test_a_public_address_outlasts_a_hang_of_the_container_runtime(cluster: Clus
     address = public_address(cluster, SHOP)
     settle(cluster, router, address)
     withdrawn = router.removed
-    [containerd] = cluster.on("node3", "pidof", "containerd").split()
-    cluster.on("node3", "kill", "-STOP", containerd)
-    try:
-        cluster.wait("condition=Ready=False", "node/node3")
+    with cluster.hanging_runtime("node3"):
         cluster.settle()
         assert cluster.hostname("vlan10", address) == "web"
-    finally:
-        cluster.on("node3", "kill", "-CONT", containerd)
-        cluster.wait("condition=Ready", "node/node3")
     assert router.removed == withdrawn
 
 

@@ -9,6 +9,7 @@ import pytest
 
 from ovnloom.core.config import parse
 from ovnloom.core.ovn.ops import Update
+from ovnloom.plugins.natgateway import workload
 from ovnloom.plugins.natgateway.model import EIPS, GATEWAYS
 from ovnloom.plugins.natgateway.rules import SNAT_RULES
 from ovnloom.plugins.natgateway.workload import MOUNTED_CONFIG, STATEFUL_SETS
@@ -41,7 +42,7 @@ from tests.plugins.natgateway.objects import (
 )
 from tests.plugins.node.test_service_ranges import service_cidr
 from tests.plugins.vpc.objects import gateway as numbered_node
-from tests.plugins.vpc.objects import manifest, physical, switch_pod
+from tests.plugins.vpc.objects import manifest, physical, switch_pod, without_runtime
 
 MONITOR = "vpc_nat_gw_gw"
 BGP = {"enabled": True, "asn": 65000, "remoteAsn": 65001, "neighbors": ["198.51.100.1"]}
@@ -379,12 +380,36 @@ def test_the_standby_takes_over_before_the_switch_of_the_active_node_restarts(pa
     assert active(pair) == "b"
 
 
+def test_a_single_pod_stays_on_a_node_that_reports_not_ready() -> None:
+    cluster = network()
+    cluster.apply(gateway())
+    tolerations = written(cluster)["template"]["spec"]["tolerations"]
+    assert {one["key"]: one["tolerationSeconds"] for one in tolerations} == {"node.kubernetes.io/unreachable": 10}
+    assert state(serving(without_runtime(numbered_node(1)))) == state(serving())
+
+
+def switches(updated: int) -> dict[str, Any]:
+    status = {"observedGeneration": 99, "desiredNumberScheduled": 3, "updatedNumberScheduled": updated}
+    return {"apiVersion": "apps/v1", "kind": "DaemonSet", "metadata": {"name": "ovs-ovn", "namespace": SYSTEM}, "status": status}
+
+
+def test_a_pod_of_0_3_0_waits_until_the_nodes_are_upgraded(monkeypatch: pytest.MonkeyPatch) -> None:
+    def template_hash() -> str:
+        return str(cluster.get(STATEFUL_SETS, WORKLOAD, SYSTEM).spec.template.metadata.annotations.template_hash)
+
+    former_hash, cluster = "43aa60304bc5", serving()
+    with monkeypatch.context() as patch:
+        patch.setattr(workload, "NODE_FAILURES", workload.FORMER_NODE_FAILURES)
+        cluster = cluster.restarted()
+        cluster.apply(switches(1))
+    cluster = cluster.restarted()
+    assert template_hash() == former_hash and not cluster.writes
+    cluster.apply(switches(3))
+    assert template_hash() != former_hash
+
+
 @pytest.mark.parametrize("edited", [False, True])
 def test_a_new_image_alone_waits_until_the_nodes_are_upgraded(edited: bool) -> None:
-    def switches(updated: int) -> dict[str, Any]:
-        status = {"observedGeneration": 99, "desiredNumberScheduled": 3, "updatedNumberScheduled": updated}
-        return {"apiVersion": "apps/v1", "kind": "DaemonSet", "metadata": {"name": "ovs-ovn", "namespace": SYSTEM}, "status": status}
-
     def image() -> str:
         return str(cluster.get(STATEFUL_SETS, WORKLOAD, SYSTEM).spec.template.spec.containers[0].image)
 
