@@ -64,10 +64,13 @@ def to_a_service(cluster: Cluster) -> Traffic:
 
 
 def templates(cluster: Cluster) -> dict[str, Json]:
-    """The Pod templates that the controller writes, without what the upgrade notes say will change: the image and the eligible nodes."""
+    """The Pod templates that the controller writes, without what the upgrade notes say will change: image, nodes, one toleration."""
     workloads = [one for namespace in (SYSTEM, EGRESS) for one in cluster.all("deployment,statefulset", namespace)]
     found = {one["metadata"]["name"]: one["spec"]["template"] for one in workloads if one["metadata"].get("ownerReferences")}
     for name, template in found.items():
+        if name.startswith("vpc-nat-gw-"):
+            tolerations = template["spec"]["tolerations"]
+            template["spec"]["tolerations"] = [one for one in tolerations if one.get("key") != "node.kubernetes.io/not-ready"]
         if not name.startswith("vpc-dns-"):
             template["metadata"]["annotations"].pop(TEMPLATE_HASH, None)
             template["spec"]["affinity"].pop("nodeAffinity", None)
