@@ -22,6 +22,7 @@ class Replica(NamedTuple):
     lease: AddressLease | None
     chassis: str
     node_ready: bool
+    node_reachable: bool
     why_cut_off: str = ""
     filtered_by: str = ""  # a message, if policies drop some of what it forwards
 
@@ -35,10 +36,9 @@ class Replica(NamedTuple):
 
     @property
     def runs(self) -> bool:
-        """A Pod runs only after its node has applied its rules. They work even while its container restarts."""
-        return (
-            self.pod.status.phase == "Running" and self.lease is not None and self.node_ready and not self.pod.metadata.deletion_timestamp
-        )
+        """A Pod runs only after its node has applied its rules. They work even while its container or the container runtime restarts."""
+        started = self.pod.status.phase == "Running" and self.lease is not None
+        return started and self.node_reachable and not self.pod.metadata.deletion_timestamp
 
 
 def gateway_of_pod(pod: Pod) -> Iterable[str]:
@@ -60,7 +60,9 @@ def replicas_of(gateway: Gateway, view: View) -> Sequence[Replica]:
             node = view.get(CONDITIONED_NODES, pod.spec.node_name)
             chassis = node.metadata.annotations.get(CHASSIS, "") if node else ""
             lease, why_cut_off = view.address_of(pod), why_pod_is_cut_off(pod, gateway.external, view)
-            replicas.append(Replica(pod, lease, chassis, node is not None and node.ready, why_cut_off, filtered_by(lease, view)))
+            node_ready = node is not None and node.ready
+            node_reachable = node is not None and not node.unreachable
+            replicas.append(Replica(pod, lease, chassis, node_ready, node_reachable, why_cut_off, filtered_by(lease, view)))
     current = gateway.obj.metadata.annotations.get(ACTIVE_POD)
     reached = view.hosting_chassis(monitor_name(gateway.name)) if len(replicas) > 1 else ""
 

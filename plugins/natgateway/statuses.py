@@ -75,7 +75,7 @@ def _gateway_fields(gateway: Gateway, replicas: Sequence[Replica], qos_policy: s
 
 def _gateway_notes(gateway: Gateway, replicas: Sequence[Replica], view: View) -> Iterator[str]:
     """Yields what a gateway does not do, even if it is ready. A note that does not apply may be empty."""
-    serving = sum(replica.can_serve for replica in replicas)
+    serving = sum(replica.can_serve and replica.node_ready for replica in replicas)
     if serving < gateway.spec.replicas:
         yield f"{serving} of {gateway.spec.replicas} replicas can serve"
         yield from (replica.why_cut_off for replica in replicas)
@@ -106,6 +106,9 @@ def _why_not_serving(gateway: Gateway, replicas: Sequence[Replica], view: View) 
     if not replicas or not replicas[0].can_serve:
         command = f"kubectl -n {gateway.spec.namespace} describe pods -l app={gateway.applied.workload_name}"
         return Invalid(f"none of its Pods runs on a ready node; see {command}", reason="NoPodReady")
+    if not replicas[0].node_ready:
+        message = f"Pod {replicas[0].name} is on node {replicas[0].pod.spec.node_name}, which is not ready"
+        return Invalid(f"{message}; it keeps the EIPs, but may not forward; check the node", reason="NoPodReady")
     if config is None or config.status.pod_uid != config.spec.pod_uid or GATEWAY_ENTRY not in config.status.applied:
         return Invalid(f"node {replicas[0].pod.spec.node_name} has not configured Pod {replicas[0].name} yet", reason="NotApplied")
     if gateway.spec.replicated and gateway.spec.lan_ip and view.lease(gateway.obj.lan_port) is None:

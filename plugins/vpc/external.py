@@ -25,9 +25,7 @@ from ovnloom.sdk import (
     ClusterConfig,
     ConditionedNode,
     Contribution,
-    Level,
     MapEntries,
-    Problem,
     Row,
     RowKey,
     Subnet,
@@ -117,6 +115,23 @@ def problems(vpc: Vpc, cluster: ClusterConfig, view: View) -> Iterator[str]:
             yield f"spec.enableExternal: no traffic can leave through Subnet {external_port.subnet.metadata.name}: {reason}"
 
 
+def failed_gateways(vpc: Vpc, cluster: ClusterConfig, view: View) -> Iterator[str]:
+    """Yields a message for each external Subnet that has no ready gateway node. Only for ``status``: the Vpc's author cannot fix it."""
+    for external_port in ports_of(vpc, cluster, view):
+        network, subnet = external_port.provider_network, external_port.subnet.metadata.name
+        candidates = _candidates(view, external_port.listed_nodes)
+        connected = [node for node in candidates if _is_in_network(node, network) and not why_node_is_cut_off(node, network)]
+        if not connected or any(node.ready for node in connected):  # ``problems`` reports the former
+            continue
+        names = ", ".join(sorted(node.metadata.name for node in connected))
+        if all(node.unreachable for node in connected):
+            message = f"the gateway nodes for Subnet {subnet} are unreachable ({names}), and routed addresses through it are withdrawn"
+            yield f"{message}; check the nodes and their kubelets"
+        else:
+            message = f"no gateway node for Subnet {subnet} is ready ({names}), and external traffic passes only while their switches run"
+            yield f"{message}; check the nodes and their container runtimes"
+
+
 def missing_addresses(vpc: Vpc, cluster: ClusterConfig, view: View) -> Iterator[str]:
     """A message for each external Subnet in which the router got no address. Only for ``status``: a new Vpc has none yet."""
     for external_port in ports_of(vpc, cluster, view):
@@ -204,19 +219,8 @@ def contributions(external_port: ExternalPort, vpc: Vpc, view: View) -> Iterator
         yield from _too_big_policies(external_port, lease) if options else ()
         yield from _after_failover(external_port, view)
         _warn_of_second_gateway(external_port, gateway_nodes, view)
-        yield from _without_gateway(external_port, gateway_nodes, view)
-
-
-def _without_gateway(external_port: ExternalPort, gateway_nodes: Sequence[Gateway], view: View) -> Iterator[MapEntries]:
-    """Marks the port while none of its gateway nodes works, so that BGP withdraws its addresses."""
-    connected = [gateway for gateway in gateway_nodes if not gateway.cut_off]
-    if any(not gateway.unreachable for gateway in connected):
-        return
-    if connected:  # otherwise ``problems`` reports it
-        subnet, names = external_port.subnet.metadata.name, ", ".join(sorted(gateway.node for gateway in connected))
-        message = f"the gateway nodes for Subnet {subnet} are unreachable ({names}), and routed addresses through it are withdrawn"
-        view.warn(Problem(f"{message}; check the nodes and their kubelets", Level.WAITING))
-    yield MapEntries(RowKey("Logical_Router_Port", external_port.name), "external_ids", {NO_GATEWAY: "true"})
+        if all(gateway.cut_off or gateway.unreachable for gateway in gateway_nodes):  # BGP then withdraws its addresses
+            yield MapEntries(RowKey("Logical_Router_Port", name), "external_ids", {NO_GATEWAY: "true"})
 
 
 def _warn_of_second_gateway(external_port: ExternalPort, gateway_nodes: Sequence[Gateway], view: View) -> None:

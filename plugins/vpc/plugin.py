@@ -150,11 +150,14 @@ class VpcPlugin(Plugin):
         is_default = name == self.cluster.router
         external_subnets = [subnet for subnet in external.subnet_names(obj, self.cluster, view) if _has_port(name, subnet, view)]
         problems = [] if has_errors else [*model.deletion_blockers(obj, view), *self._ineffective_fields(obj, view)]
-        problems += [] if has_errors or obj.is_unmanaged or self._problems(obj) else external.missing_addresses(obj, self.cluster, view)
+        is_applied = not (has_errors or obj.is_unmanaged or self._problems(obj))
+        if is_applied:
+            problems += external.missing_addresses(obj, self.cluster, view)
+            problems += external.failed_gateways(obj, self.cluster, view)
         has_router = bool(view.row_uuid(RowKey("Logical_Router", name)))
         if obj.is_unmanaged and not has_router:
             problems.append(f"the logical router {name} does not exist: {UNMANAGED}")
-        notes = [] if has_errors or obj.is_unmanaged or self._problems(obj) else notes_of(obj, self.cluster, view)
+        notes = notes_of(obj, self.cluster, view) if is_applied else []
         subnets = [subnet.metadata.name for subnet in view.select(SUBNETS, "vpc", name) if view.applied_subnet(subnet.metadata.name)]
         return {
             "standby": has_router,

@@ -132,3 +132,4 @@ def test_a_single_replica_outlasts_a_hang_of_the_container_runtime(cluster: Clus
         time.sleep(2 * EVICTED_AFTER)  # nothing signals that an eviction does not come
         cluster.settle()
         check_rules(cluster, db, cluster.families[0])
+        assert cluster.get("iptables-eips", f"{NAME}-floating")["status"]["ready"], "speakers announce only those that are ready"

@@ -388,6 +388,21 @@ def test_a_single_pod_stays_on_a_node_that_reports_not_ready() -> None:
     assert state(serving(without_runtime(numbered_node(1)))) == state(serving())
 
 
+def test_the_eips_of_a_single_pod_stay_ready_until_its_node_is_unreachable() -> None:
+    """Speakers announce only those that are ready."""
+    cluster = serving(eip("out", 7), snat("all", "out", "10.0.0.0/16"))
+    cluster.apply(without_runtime(numbered_node(1)))
+    assert not problem(cluster, EIPS, "out") and not problem(cluster, SNAT_RULES, "all")
+    assert f"Pod {POD} is on node n1, which is not ready" in problem(cluster, GATEWAYS, "gw")
+    cluster.apply(numbered_node(1, ready=False))
+    assert "has no Pod that serves" in problem(cluster, EIPS, "out")
+
+
+def test_the_standby_takes_over_from_a_node_that_reports_not_ready(pair: FakeCluster) -> None:
+    apply(pair, without_runtime(numbered_node(1)))
+    assert active(pair) == "b" and not problem(pair, GATEWAYS, "gw")
+
+
 def switches(updated: int) -> dict[str, Any]:
     status = {"observedGeneration": 99, "desiredNumberScheduled": 3, "updatedNumberScheduled": updated}
     return {"apiVersion": "apps/v1", "kind": "DaemonSet", "metadata": {"name": "ovs-ovn", "namespace": SYSTEM}, "status": status}

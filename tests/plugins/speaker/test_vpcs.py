@@ -116,11 +116,16 @@ def test_routes_outlast_one_gateway_node_but_not_the_last(fault: str) -> None:
 
 
 def test_routes_stay_while_the_gateway_nodes_report_that_they_are_not_ready() -> None:
+    """The limitation not-ready-gateway."""
     cluster = network()
     cluster.apply(fip(), vpc("lime", admitted=True), inside("lime", announced=True))
     before = routes(cluster)
-    cluster.apply(without_runtime(speaking(1)), without_runtime(speaking(2)))
+    cluster.apply(without_runtime(speaking(1)))
+    assert ready(cluster, VPCS, "blue") == (True, "")
+    cluster.apply(without_runtime(speaking(2)))
     assert before and routes(cluster) == before
+    is_ready, message = ready(cluster, VPCS, "blue")
+    assert not is_ready and "is ready (n1, n2)" in message
 
 
 def test_a_vpc_says_that_its_gateway_nodes_are_unreachable() -> None:
@@ -129,7 +134,8 @@ def test_a_vpc_says_that_its_gateway_nodes_are_unreachable() -> None:
     cluster.apply(fip(), speaking(1, ready=False))
     assert "unreachable" not in ready(cluster, VPCS, "blue")[1]
     cluster.apply(speaking(2, ready=False))
-    assert "(n1, n2)" in ready(cluster, VPCS, "blue")[1] and not routes(cluster)
+    is_ready, message = ready(cluster, VPCS, "blue")
+    assert not is_ready and "are unreachable (n1, n2)" in message and not routes(cluster)
     cluster.apply(speaking(2))
     assert "unreachable" not in ready(cluster, VPCS, "blue")[1] and routes(cluster)
 
