@@ -100,9 +100,10 @@ networking:
   DEFAULT_SUBNET: ours
   DEFAULT_VPC: ours
   NODE_SUBNET: ours
-  TLS_MIN_VERSION: {only: "", else: TLS 1.2 and 1.3 are spoken, and no choice is served yet}
-  TLS_MAX_VERSION: {only: "", else: TLS 1.2 and 1.3 are spoken, and no choice is served yet}
+  TLS_MIN_VERSION: &tls-min {idle: TLS 1.2 and 1.3 are always accepted, only: TLS12}
+  TLS_MAX_VERSION: &tls-max {only: "", also: [TLS13], else: TLS 1.3 cannot be turned off}
   TLS_CIPHER_SUITES: {only: []}
+  TLS_CURVE_PREFERENCES: &tls-groups {idle: the default groups of OpenSSL apply}
   KUBE_OVN_TLS_ROTATION_INTERVAL: idle
   DPDK_TUNNEL_IFACE: idle
   POD_NIC_TYPE: {only: veth-pair}
@@ -143,9 +144,11 @@ networking:
       v6: {use: ipv6.JOIN_CIDR}
   defaultVpcName: {use: networking.DEFAULT_VPC, only: ovn-cluster}
   enableSsl: {use: networking.ENABLE_SSL, only: false}
-  tlsMinVersion: {only: "", else: TLS 1.2 and 1.3 are spoken, and no choice is served yet}
-  tlsMaxVersion: {only: "", else: TLS 1.2 and 1.3 are spoken, and no choice is served yet}
+  tlsMinVersion: *tls-min
+  tlsMaxVersion: *tls-max
   tlsCipherSuites: {only: []}
+  tlsCurvePreferences: *tls-groups
+  maxMtu: {only: 0, else: 'use networking.MTU, and set this to 0'}
   kubeOvnTlsRotationInterval: idle
   networkType: {use: networking.NETWORK_TYPE, only: geneve}
   tunnelType: {use: networking.TUNNEL_TYPE}
@@ -169,6 +172,8 @@ func:
   ENABLE_EXTERNAL_VPC: ours
   HW_OFFLOAD: {only: false}
   ENABLE_LB_SVC: &lb-svc {idle: the plugin loadbalancer gives addresses to Services that ask for one, only: false}
+  ENABLE_GW_NFTABLE_LB_SVC: &gateway-services {only: false, else: 'NAT gateways do not serve Services, OVN does (plugins/loadbalancer/README.md)'}
+  ENABLE_GW_NFTABLE_SVC_CLUSTER_IP: *gateway-services
   ENABLE_KEEP_VM_IP: &keep-vm-ip {idle: virtual machines always keep their addresses, only: true}
   LS_DNAT_MOD_DL_DST: idle
   LS_CT_SKIP_DST_LPORT_IPS: idle
@@ -183,7 +188,14 @@ func:
   ENABLE_ANP: &anp {idle: AdminNetworkPolicies are enforced whenever their CRDs are installed, only: true}
   ENABLE_DNS_NAME_RESOLVER: &resolver {idle: domain names in policies are looked up unless config.morePlugins.acl.dns is false, only: true}
   SET_VXLAN_TX_OFF: {only: false}
+  SET_GENEVE_TX_OFF: {only: false}
+  ENCAP_CHECKSUM: {only: true}
   HOST_TUNNEL_SRC: {only: false}
+  ENABLE_TUNNEL_NOTRACK: idle
+  ENABLE_NM_HELPER: idle
+  ENABLE_RECOMPUTE: idle
+  MAC_LEARNING_FALLBACK: idle
+  ENABLE_KUBECTL_KO_AGENT: &ko-agent {idle: kubectl ko needs no agent of its own, only: false}
   OVSDB_CON_TIMEOUT: idle
   OVSDB_INACTIVITY_TIMEOUT: idle
   ENABLE_LIVE_MIGRATION_OPTIMIZE: &migration {idle: a port is always bound to both nodes during a migration, only: true}
@@ -201,6 +213,13 @@ aclSampling:
   enabled: {only: false}
   setID: idle
   localGroupID: idle
+  appIDNew: idle
+  appIDEstablished: idle
+  collectorIDAllow: idle
+  collectorIDDefaultDeny: idle
+  allowProbabilityPercent: idle
+  defaultDenyProbabilityPercent: idle
+ipsec: idle
 performance: idle
 debug:
   ENABLE_MIRROR: ours
@@ -214,6 +233,7 @@ cni_conf:
   CHECK_GATEWAY: *gateway-check
   LOGICAL_GATEWAY: {use: func.LOGICAL_GATEWAY, only: false}
   CNI_CONF_FILE: &conf-file {idle: the agent writes the CNI configuration itself, only: /kube-ovn/01-kube-ovn.conflist}
+  INSTALL_CNI_PLUGINS: &cni-plugins {idle: a reference plugin is installed unless the node has its own, only: true}
   LOCAL_BIN_DIR: idle
   MOUNT_LOCAL_BIN_DIR: &local-bin {idle: "kubectl ko is not copied to nodes, see docs/kubectl-ko.md", only: false}
   NON_PRIMARY_CNI: ours
@@ -274,6 +294,8 @@ features:
   enableExternalVpcs: {use: func.ENABLE_EXTERNAL_VPC, only: false}
   enableHardwareOffload: {only: false}
   enableLoadbalancerService: *lb-svc
+  enableGwNftableLoadbalancerService: *gateway-services
+  enableGwNftableServiceClusterIp: *gateway-services
   enableKeepVmIps: *keep-vm-ip
   enableSecureServing: {use: func.SECURE_SERVING, only: false}
   enableU2OInterconnections: {use: func.U2O_INTERCONNECTION, only: false}
@@ -283,12 +305,19 @@ features:
   enableOvnIpsec: *ipsec
   enableLiveMigrationOptimization: *migration
   enableHostTunnelSrc: {only: false}
+  enableEncapChecksum: {only: true}
+  enableTunnelNotrack: idle
+  enableNmHelper: idle
+  enableRecompute: idle
+  enableMacLearningFallback: idle
+  enableKubectlKoAgent: *ko-agent
   ENABLE_BIND_LOCAL_IP: {use: func.ENABLE_BIND_LOCAL_IP}
   LS_DNAT_MOD_DL_DST: idle
   LS_CT_SKIP_DST_LPORT_IPS: idle
   ENABLE_ANP: *anp
   ENABLE_DNS_NAME_RESOLVER: *resolver
   SET_VXLAN_TX_OFF: {only: false}
+  SET_GENEVE_TX_OFF: {only: false}
   OVSDB_CON_TIMEOUT: idle
   OVSDB_INACTIVITY_TIMEOUT: idle
   ENABLE_OVN_LB_PREFER_LOCAL: {use: func.ENABLE_OVN_LB_PREFER_LOCAL, only: false}
@@ -297,6 +326,7 @@ cni:
   mountConfigDirectory: {use: cni_conf.CNI_CONF_DIR, only: /etc/cni/net.d}
   binaryDirectory: {use: cni_conf.CNI_BIN_DIR}
   localConfigFile: *conf-file
+  installCNIPlugins: *cni-plugins
   toolingDirectory: idle
   mountToolingDirectory: *local-bin
   configPriority: {use: cni_conf.CNI_CONFIG_PRIORITY, only: "01"}
@@ -316,6 +346,8 @@ validatingWebhook:
     serviceMonitor:
       enabled: {only: false, else: "use monitoring.discovery: ServiceMonitor"}
   enabled: ours
+  tolerations: idle
+  certificate: {idle: the webhook needs no cert-manager}
 natGw:
   namePrefix: {only: vpc-nat-gw, else: set natGwNamePrefix in the ConfigMap ovn-vpc-nat-config}
   image: *one-image
@@ -373,6 +405,7 @@ central:
   ovnNorthdProbeInterval: {use: networking.OVN_NORTHD_PROBE_INTERVAL}
   ovnNorthdNThreads: {use: networking.OVN_NORTHD_N_THREADS}
   ovnLeaderProbeInterval: idle
+  tolerations: {idle: every taint is tolerated}
 controller:
   <<: *component
   labels: {only: {}, also: [{app: kube-ovn-controller}]}
@@ -383,6 +416,7 @@ controller:
     also: [{requests: {cpu: 200m, memory: 200Mi}, limits: {cpu: 1000m, memory: 1Gi}}]
     else: use requests and limits of kube-ovn-controller
   leaderElection: idle
+  tolerations: idle
 agent:
   <<: *component
   resources:
@@ -395,6 +429,9 @@ agent:
   metrics: {only: {port: 10665}, else: the port is always 10665}
   interface: {use: networking.IFACE}
   dpdkTunnelInterface: idle
+  gatewayNetfilterMode: idle
+  gatewayNetfilterDetectTimeout: idle
+  kubeProxyModeEndpoint: idle
   mirroring:
     enabled: {use: debug.ENABLE_MIRROR}
     interface: {use: debug.MIRROR_IFACE}
@@ -405,6 +442,7 @@ monitor:
   labels: {only: {}, also: [{app: kube-ovn-monitor}]}
   nodeAffinity: *on-masters
   metrics: {only: {port: 10661}, else: the port is always 10661}
+  tolerations: idle
   replicas: {idle: one runs beside each member of ovn-central, only: 1}
   resources:
     only: {requests: {cpu: 200m, memory: 200Mi}, limits: {cpu: 200m, memory: 200Mi, ephemeral-storage: 1Gi}}
@@ -414,6 +452,8 @@ bgpSpeaker:
   <<: *component
   enabled: {only: false, else: "add speaker to config.plugins, with its flags as keys"}
   args: idle
+  configMap: idle
+  configMapMountPath: idle
   resources: idle
 prometheusRule:
   <<: *component

@@ -81,7 +81,7 @@ def test_the_databases_can_have_a_secret_of_ones_own() -> None:
 def test_kube_ovns_words_for_it() -> None:
     assert "at '/agent/affinity': use nodes.affinity" in refused(agent={"affinity": {"nodeAffinity": {}}})
     assert "at '/networking/pods/mtu': use networking.MTU" in refused(networking={"pods": {"mtu": 1400}})
-    assert "at '/networking/TLS_MIN_VERSION': TLS 1.2 and 1.3 are spoken" in refused(networking={"TLS_MIN_VERSION": "TLS13"})
+    assert "at '/networking/TLS_MAX_VERSION': TLS 1.3 cannot be turned off" in refused(networking={"TLS_MAX_VERSION": "TLS12"})
     said = refused(agent={"nodeSelector": {"net": "ovn"}}, ovsOvn={"nodeSelector": LINUX}, networking={"pods": {"mtu": 1}})
     assert "they have no effect: agent.nodeSelector (use nodes.nodeSelector)\n" in said
     same = {"networking": {"MTU": 1400, "pods": {"mtu": 1400}}, "cni_conf": {"CNI_CONFIG_PRIORITY": "10"}, "cni": {"configPriority": "10"}}
