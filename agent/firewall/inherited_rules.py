@@ -1,4 +1,4 @@
-"""Removes the iptables rules and ipsets that Kube-OVN's agent left on the node. Nobody updates them, and they would overrule ours.
+"""Removes the iptables rules, ipsets and nftables tables that Kube-OVN's agent left. Nobody updates them, and they would overrule ours.
 
 Tracked connections keep their translation, because our own table has NAT chains by then.
 """
@@ -15,6 +15,7 @@ from ovnloom.sdk.internal.kernel import programs
 
 log = structlog.get_logger()
 
+TABLES = ("table ip kube-ovn", "table ip6 kube-ovn")  # since 1.17, beside a kube-proxy in nftables mode
 SET = re.compile(r"ovn[46]0[\w-]+")
 CHAIN = r"OVN-(PREROUTING|POSTROUTING|OUTPUT|MASQUERADE|NAT-POLICY|NAT-PSUBNET-\w+)"
 RULE = re.compile(
@@ -25,6 +26,23 @@ RULE = re.compile(
 
 def remove() -> None:
     """Blocking. What fails is logged, and tried again at the next start of the agent."""
+    _remove_nftables()
+    _remove_iptables()
+
+
+def _remove_nftables() -> None:
+    try:
+        tables = [table for table in programs.run("nft", "list", "tables").splitlines() if table in TABLES]
+        for table in tables:
+            programs.run("nft", "delete", *table.split())
+    except OSError as error:
+        log.warning("inherited_rules.left", reason=str(error))
+    else:
+        if tables:
+            log.info("inherited_rules.removed", tables=tables)
+
+
+def _remove_iptables() -> None:
     try:
         sets = [name for name in programs.run("ipset", "list", "-name").split() if SET.fullmatch(name)]
     except OSError:  # a kernel without ipset cannot have run Kube-OVN

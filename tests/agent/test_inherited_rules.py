@@ -1,4 +1,4 @@
-"""The agent removes Kube-OVN's iptables rules and ipsets, and nobody else's."""
+"""The agent removes Kube-OVN's iptables rules, ipsets and nftables tables, and nobody else's."""
 
 from __future__ import annotations
 
@@ -55,7 +55,7 @@ def programs_of_the_image(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> No
     need_node()
     root = root_folder()
     variants = (f"{name}-{kind}-{verb}" for name in ("iptables", "ip6tables") for kind in ("nft", "legacy") for verb in ("save", "restore"))
-    for program in ("ipset", *variants):
+    for program in ("ipset", "nft", *variants):
         mounts = f"mount -t tmpfs t {root}/run; mount -t proc proc {root}/proc"
         (tmp_path / program).write_text(f'#!/bin/sh\nexec unshare -m sh -c \'{mounts}; exec chroot {root} {program} "$@"\' - "$@"\n')
         (tmp_path / program).chmod(0o755)
@@ -77,5 +77,18 @@ async def test_only_the_rules_of_others_stay(iptables: str) -> None:
         inherited_rules.remove()
         assert rules() == before
         assert programs.run("ipset", "list", "-name").split() == ["KUBE-CLUSTER-IP"]
+
+    await netns.in_new(work)
+
+
+async def test_only_the_tables_of_others_stay() -> None:
+    """Kube-OVN makes no ipset when it uses nftables."""
+    others = ["table ip kube-proxy", "table ip kube-ovn-own", "table inet ovnloom"]
+
+    def work() -> None:
+        for table in (*others, "table ip kube-ovn", "table ip6 kube-ovn"):
+            programs.run("nft", "-f", "-", stdin=f"{table} {{ chain out {{ type nat hook postrouting priority 99; masquerade; }}; }}")
+        inherited_rules.remove()
+        assert programs.run("nft", "list", "tables").splitlines() == others
 
     await netns.in_new(work)
