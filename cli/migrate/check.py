@@ -16,10 +16,17 @@ import yaml
 from ovnloom.cli.kubectl_ko.cluster import Cluster, Pod
 from ovnloom.cli.kubectl_ko.collect import ask_each, run_commands
 from ovnloom.cli.kubectl_ko.errors import CommandError
-from ovnloom.cli.migrate import adjustments, installers, northbound, objects
+from ovnloom.cli.migrate import adjustments, fields, installers, northbound, objects
 from ovnloom.cli.migrate.chart import RELEASE_NAME, Chart, configuration
 from ovnloom.cli.migrate.objects import AGENT, CENTRAL, CONTROLLER, CRD, Json
-from ovnloom.cli.migrate.values import chart_values, external_gateway_namespace, main_workloads, settings_of, unserved_values
+from ovnloom.cli.migrate.values import (
+    chart_values,
+    demands_more_of_tls,
+    external_gateway_namespace,
+    main_workloads,
+    settings_of,
+    unserved_values,
+)
 from ovnloom.core import config
 from ovnloom.core.engine.inherited import ROWS_LEFT
 from ovnloom.core.kube.client import Client
@@ -46,6 +53,7 @@ NODE_FACTS = {
 }
 GATEWAYS = ("vpc-nat-gateways.kubeovn.io", "vpc-egress-gateways.kubeovn.io")  # their workloads are replaced
 EGRESS_GATEWAY_ROWS = "/VEG."
+WIDER_TLS = "ovnloom also accepts TLS 1.2, and all default key exchange groups of OpenSSL"
 KEPT_KINDS = ("Node", "Pod", "Service", "NetworkPolicy")  # beside the custom resources
 
 
@@ -78,6 +86,8 @@ def check(cluster: Cluster, chart: Chart, own_values: Json) -> Report:
     report.blockers += _installation_blockers(cluster, report.version, workloads)
     if installers.is_of_kubespray(workloads[CONTROLLER]):
         report.differences.append(Finding("Kubespray", installers.KUBESPRAY))
+    if demands_more_of_tls(workloads):
+        report.differences.append(Finding("TLS", WIDER_TLS))
     _check_nodes(cluster, report)
     try:
         manifests = chart.render(overridden(unserved_values(installation), values))
@@ -87,6 +97,7 @@ def check(cluster: Cluster, chart: Chart, own_values: Json) -> Report:
             manifests = chart.render(values)
         except CommandError:
             return report
+    report.blockers += _field_blockers(cluster, installation, manifests)
     _rehearse(cluster, config.parse(config.Config, configuration(manifests), where=""), installation, report)
     return report
 
@@ -145,6 +156,18 @@ def _external_gateway_blockers(cluster: Cluster, namespace: str) -> Iterator[Fin
     if (original := data_in(namespace)) is not None and original != data_in(cluster.namespace):
         fix = f"ovnloom reads it in Namespace {cluster.namespace}; create a copy there, and keep this one"
         yield Finding(f"ConfigMap {namespace}/{EXTERNAL_GATEWAY_CONFIG}", fix)
+
+
+def _field_blockers(cluster: Cluster, installation: Sequence[Json], manifests: Sequence[Json]) -> Iterator[Finding]:
+    for theirs in objects.of_kinds(installation, CRD):
+        ours = objects.named(manifests, *objects.identity(theirs))
+        if ours is None:
+            continue
+        for obj in cluster.objects(theirs["metadata"]["name"], "-A"):
+            metadata = obj["metadata"]
+            name = f"{metadata.get('namespace', '')}/{metadata['name']}".lstrip("/")
+            for path in fields.dropped_fields(obj, theirs, ours):
+                yield Finding(f"{obj['kind']} {name}", f"{path}: ovnloom does not have this field, and would drop it; remove it first")
 
 
 def _check_nodes(cluster: Cluster, report: Report) -> None:

@@ -20,17 +20,18 @@ ROLES = ("ClusterRole", "Role")
 RBAC = ("ServiceAccount", *ROLES, "ClusterRoleBinding", "RoleBinding")
 WEBHOOK = "ValidatingWebhookConfiguration"
 NAT_CONFIG, UNUSED_NAT_KEYS = "ovn-vpc-nat-config", ("image", "bgpSpeakerImage", "apiNadProvider")
-_ACCOUNTS = ("ovn", "ovn-ovs", AGENT, "kube-ovn-app", "vpc-nat-gw")
+_ACCOUNTS = ("ovn", "ovn-ovs", AGENT, CONTROLLER, "kube-ovn-app", "vpc-nat-gw")
 _PARTS = (AGENT, CONTROLLER, "kube-ovn-monitor", "kube-ovn-pinger", "kube-ovn-webhook")
+_CONTROLLER_SECRETS = "kube-ovn-controller-secrets"
 # What Kube-OVN's charts and install.sh create, by kind, besides CRDs. Its ConfigMaps and the Secret kube-ovn-tls stay in use.
 KUBE_OVN_NAMES = {
     "ServiceAccount": _ACCOUNTS,
     "ClusterRole": tuple(f"system:{name}" for name in _ACCOUNTS),
     "ClusterRoleBinding": _ACCOUNTS,
-    "Role": ("secret-reader-ovn-ipsec",),
-    "RoleBinding": (*_ACCOUNTS, "kube-ovn-cni-secret-reader"),
+    "Role": ("secret-reader-ovn-ipsec", _CONTROLLER_SECRETS),
+    "RoleBinding": (*_ACCOUNTS, "kube-ovn-cni-secret-reader", _CONTROLLER_SECRETS),
     "Service": (*_PARTS, "ovn-nb", "ovn-sb", "ovn-northd"),
-    "DaemonSet": (SWITCH, *_PARTS),
+    "DaemonSet": (SWITCH, *_PARTS, "kubectl-ko-node-agent"),
     "Deployment": (CENTRAL, *_PARTS),
     WEBHOOK: ("kube-ovn-webhook",),
     "ConfigMap": (NAT_CONFIG,),

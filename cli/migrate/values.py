@@ -62,9 +62,17 @@ UNSERVED_KEYS = {
     CONTROLLER: {
         "--enable-ovn-ipsec": "func.ENABLE_OVN_IPSEC",
         "--skip-conntrack-dst-cidrs": "networking.SKIP_CONNTRACK_DST_CIDRS",
+        "--enable-acl-sampling": "aclSampling.enabled",
+        "--enable-gw-nftable-lb-svc": "func.ENABLE_GW_NFTABLE_LB_SVC",
+        "--enable-gw-nftable-svc-cluster-ip": "func.ENABLE_GW_NFTABLE_SVC_CLUSTER_IP",
     },
-    AGENT: {"--host-tunnel-src": "func.HOST_TUNNEL_SRC", "--set-vxlan-tx-off": "func.SET_VXLAN_TX_OFF"},
-    CENTRAL: {"TLS_MIN_VERSION": "networking.TLS_MIN_VERSION", "TLS_MAX_VERSION": "networking.TLS_MAX_VERSION"},
+    AGENT: {
+        "--host-tunnel-src": "func.HOST_TUNNEL_SRC",
+        "--set-vxlan-tx-off": "func.SET_VXLAN_TX_OFF",
+        "--set-geneve-tx-off": "func.SET_GENEVE_TX_OFF",
+        "--max-mtu": "networking.maxMtu",
+    },
+    CENTRAL: {"TLS_MAX_VERSION": "networking.TLS_MAX_VERSION"},
     SWITCH: {"HW_OFFLOAD": "func.HW_OFFLOAD"},
 }
 FOLDER_KEYS = {
@@ -74,7 +82,7 @@ FOLDER_KEYS = {
     "cni-bin": "cni_conf.CNI_BIN_DIR",
 }
 CAPITALIZED = ("True", "False", "TRUE", "FALSE")  # Go reads these too, and Kubespray writes them
-NUMBERS = re.compile(r".*(MTU|INTERVAL|THREADS)")
+NUMBERS = re.compile(r".*(MTU|Mtu|INTERVAL|THREADS)")
 # Kube-OVN always behaves so; a new installation of ovnloom does not.
 AS_BEFORE = {
     "tenants": "trusting",
@@ -109,6 +117,14 @@ def settings_of(workload: Json) -> dict[str, str]:
 def external_gateway_namespace(workloads: Mapping[str, Json]) -> str:
     """Returns where Kube-OVN reads the ConfigMap ovn-external-gw-config. That is kube-system by default, wherever it is installed."""
     return settings_of(workloads[CONTROLLER]).get("--external-gateway-config-ns", "kube-system")
+
+
+def demands_more_of_tls(workloads: Mapping[str, Json]) -> bool:
+    """Say whether Kube-OVN's servers refuse TLS clients that ours accept. Since 1.17 they do by default."""
+    central, controller = settings_of(workloads[CENTRAL]), settings_of(workloads[CONTROLLER])
+    uses_tls = "true" in (central.get("ENABLE_SSL"), controller.get("--secure-serving"))
+    restricts_tls = central.get("TLS_MIN_VERSION", "").endswith("3") or bool(central.get("TLS_CURVE_PREFERENCES"))
+    return uses_tls and restricts_tls
 
 
 def chart_values(installation: Sequence[Json]) -> Json:
