@@ -17,6 +17,9 @@ ELECTION = 7  # seconds after which a member without a leader has started an ele
 RAFT_TERMS = """for db in nb:OVN_Northbound sb:OVN_Southbound; do
   ovs-appctl -t /var/run/ovn/ovn${db%:*}_db.ctl cluster/status ${db#*:} 2>&1 | grep -E '^(Term|Leader):'
 done; true"""  # nothing, if there is a single member
+# Kube-OVN's Open vSwitch has another default for the election timer, which the founder of a cluster stores only in its next snapshot.
+# With our default that member would call elections for ever. Compaction fails if the last snapshot is current.
+STORE_ELECTION_TIMER = "for db in nb sb; do ovs-appctl -t /var/run/ovn/ovn${db}_db.ctl ovsdb-server/compact; done; true"
 # Prints nothing if the node has Pods, and none of them has flows.
 CONNECTED_PODS = """ip -o link | grep -q '_h@' || echo none
 ovs-vsctl -t 10 --bare --columns=name find Interface external_ids:ovn-installed=true 'ofport>0' | grep '_h$'; true"""
@@ -82,9 +85,16 @@ class Steps:
 
     def replace_databases(self) -> None:
         """Returns when the elections are over: until then new Pods wait, and so would the traffic of a gateway that is replaced."""
+        if not self.to_kube_ovn:
+            self._store_election_timers()
         self.replace("Deployment", CENTRAL)
         self.await_rollout(CENTRAL)
         self.wait(self._leaders_stay, f"{CENTRAL} to elect its leaders")
+
+    def _store_election_timers(self) -> None:
+        for pod in self.cluster.pods(f"app={CENTRAL}"):
+            if pod.ready and is_kube_ovn(pod.object):
+                self.cluster.exec(pod, "sh", "-c", STORE_ELECTION_TIMER)
 
     def await_switches(self) -> None:
         """A gateway's new Pod cannot start on a node that has lost the southbound database, although its ovs-ovn is Ready."""
