@@ -235,4 +235,5 @@ other objects:
   ovnloom.io/packages: [chart, ~, "On the workload of a plugin: it also loads plugins from other packages."]
   ovnloom.io/late-requests: [chart, ~, "On the workload of a plugin: its Pods get their requests by `ovnloom.io/requests`."]
   ovnloom.io/requeue: [migrate, ~, "On a VpcNatGateway, for a moment: makes Kube-OVN create its workload again."]
+  ovnloom.io/was-external-gw: [migrate, ~, "A label on gateway nodes during a rollback, after which they get `external-gw` back."]
   ovnloom.io/retry: [migrate, ~, "On the ReplicaSets of egress gateways, for a moment: ends their back-off."]

@@ -8,7 +8,7 @@ import re
 import time
 
 from ovnloom.cli.kubectl_ko.cluster import Pod, output
-from ovnloom.cli.migrate import egress, northbound, objects, state
+from ovnloom.cli.migrate import egress, gateway_labels, northbound, objects, schemas, state
 from ovnloom.cli.migrate.chart import MANAGED_BY, RELEASE, RELEASE_NAME
 from ovnloom.cli.migrate.gateways import replace_gateways
 from ovnloom.cli.migrate.objects import AGENT, CENTRAL, CONTROLLER, CRD, SWITCH, Json
@@ -46,6 +46,11 @@ ovs-vsctl set Open_vSwitch . external_ids:ovn-remote="$(echo "$remote" | sed -E 
 [ ! -e /etc/openvswitch/node.pem ] || /kube-ovn/events.py end "$(cat /run/ovn/ovn-controller.pid)"
 rm -f /etc/openvswitch/node.pem /etc/openvswitch/ca.pem
 """
+# In our ovs-ovn, with an ID as its argument. Kube-OVN's agent starts before its own switch. Since 1.17 it runs as that user,
+# and one of its init containers in that group.
+SHARE_SOCKETS = """set -e; cd /run/openvswitch
+[ ! -O db.sock ] || chmod g+w db.sock
+chown "$1:$1" . db.sock *.ctl *.mgmt /run/ovn/ovn-controller.*.ctl /etc/openvswitch/system-id.conf"""
 # In our ovs-ovn, when Kube-OVN's agent runs. Without their notes the bridges keep their NICs when this Pod ends.
 LEAVE_NODE = """
 rm -rf /run/openvswitch/uplinks /run/openvswitch/pod-ports /run/openvswitch/pod-networks
@@ -81,6 +86,8 @@ def roll_back(steps: Steps, saved: Saved) -> None:
     ours = [obj for obj in _ours(steps, *OUR_KINDS) if objects.identity(obj) not in main]
     objects.delete(cluster, [obj for obj in ours if objects.identity(obj) not in theirs or obj["kind"] in objects.WORKLOADS])
     objects.apply(cluster, saved.installation)
+    gateway_labels.restore(cluster)  # the controller may have restarted with the databases
+    gateway_labels.forget(cluster)
     set_release_owner(cluster, saved, HIDDEN, "helm")
     objects.delete(cluster, [state.secret(cluster)])
 
@@ -118,11 +125,15 @@ def _restore_controller(steps: Steps) -> None:
         northbound.write(cluster, copy, northbound.for_kube_ovn(copy.replica, steps.dnat_rules()))
         _tell_northd(steps, ours="exit")  # it starts paused now, and throttled: a paused one of OVN 25.03.0 takes a whole CPU
         egress.hold(cluster)
+        gateway_labels.remember(cluster)
         _restore_resources(steps)
         objects.apply(cluster, objects.of_kinds(steps.target, "ConfigMap"))
         steps.replace("Deployment", CONTROLLER)
     steps.await_rollout(CONTROLLER)
+    schemas.restore(cluster)
     steps.wait(lambda: _is_quiet(steps), f"{CONTROLLER} to write its rows")
+    if gateway_labels.restore(cluster):
+        steps.wait(lambda: _is_quiet(steps), f"{CONTROLLER} to restore the gateways of Vpcs")
     _tell_northd(steps, theirs="resume")  # Kube-OVN's rows need its own
 
 
@@ -175,6 +186,8 @@ def _restore_node(steps: Steps, node: str) -> None:
     ours = [pod for pod in steps.others(node, SWITCH_APP) if pod.ready]
     for pod in ours:
         steps.cluster.exec(pod, *UNMARK_BRIDGE)
+        if user := _user_of_agent(steps):
+            steps.cluster.exec(pod, "sh", "-c", SHARE_SOCKETS, "sh", str(user))
     steps.replace_pod(node, AGENT)
     for pod in ours:
         steps.cluster.exec(pod, "sh", "-c", LEAVE_NODE)
@@ -192,6 +205,11 @@ def _restore_node(steps: Steps, node: str) -> None:
     for pod in state.pods(steps.cluster, SWITCH_APP, node=node):
         steps.cluster.exec(pod, *RESET_WAIT_BEFORE_CLEAR)
     steps.await_ports(node)
+
+
+def _user_of_agent(steps: Steps) -> int:
+    container = objects.pod_spec(steps.manifest("DaemonSet", AGENT))["containers"][0]
+    return int(container.get("securityContext", {}).get("runAsUser", 0))
 
 
 def _await_handover(steps: Steps, node: str) -> None:

@@ -2,7 +2,7 @@
 
 ``$OVNLOOM_KUBE_OVN_CHART`` is the folder ``charts/kube-ovn`` or ``charts/kube-ovn-v2``. ``$OVNLOOM_KUBE_OVN_IMAGES`` has the paths of OCI
 archives, separated by colons, with the two images that the chart names by default. ``OVNLOOM_KUBE_OVN_TLS=true`` turns TLS on in the
-first chart, and ``$OVNLOOM_KUBE_OVN_STACK`` may be ``dual`` for it.
+first chart, and ``$OVNLOOM_KUBE_OVN_STACK`` may be ``dual`` for it. ``$OVNLOOM_KUBE_OVN_PROXY`` is the mode of kube-proxy.
 """
 
 from __future__ import annotations

@@ -21,6 +21,9 @@ from uuid import uuid4
 
 import pytest
 
+from ovnloom.cli.kubectl_ko.database import NB, SB
+from ovnloom.cli.migrate.gateway_labels import REMEMBERED
+from ovnloom.cli.migrate.objects import is_kube_ovn
 from ovnloom.core.kube.names import ANNOTATION
 from ovnloom.sandbox import build, datacentre, install, teardown
 from ovnloom.sandbox.cluster import boot_bare, ko_argv
@@ -36,7 +39,8 @@ from tests.upgrade.traffic import ECHO, ECHO_PORT, Path, Traffic, cluster_ip_pat
 
 pytestmark = pytest.mark.node
 
-OPTIONS = Options(stack=os.environ.get("OVNLOOM_KUBE_OVN_STACK", "ipv4"), masters=3, proxy="iptables")
+STACK, PROXY = os.environ.get("OVNLOOM_KUBE_OVN_STACK", "ipv4"), os.environ.get("OVNLOOM_KUBE_OVN_PROXY", "iptables")
+OPTIONS = Options(stack=STACK, masters=3, proxy=PROXY)
 OWN_VALUES = {"global": {"images": {"kubeovn": {"tag": "dev"}}}, "networking": {"DATAPATH_TYPE": "netdev", "IFACE": "eth1"}}
 OVN_FIP, OVN_SNAT, NAT_FIP, NAT_SNAT = in_vlan(10, 150), in_vlan(10, 151), management(210), management(211)
 WIRE = "ovn-vpc-external-network"
@@ -225,10 +229,40 @@ def addresses(cluster: Cluster) -> Json:
     return of_pods | {"routers": sorted(cluster.northbound("--columns=name,mac,networks", "list", "Logical_Router_Port").split("\n\n"))}
 
 
+def election_timers(cluster: Cluster) -> set[str]:
+    timers = set()
+    for pod in cluster.all("pod", SYSTEM, "--selector=app=ovn-central"):
+        for database in (NB, SB):
+            command = ("ovs-appctl", "-t", database.control, "cluster/status", database.name)
+            status = cluster.kubectl("-n", SYSTEM, "exec", pod["metadata"]["name"], "--", *command)
+            timers.update(re.findall(r"Election timer: (\d+)", status))
+    return timers
+
+
 def check_is_ours(cluster: Cluster) -> None:
     check_new_pod(cluster)
     cluster.eventually(lambda: "Nothing is wrong." in run(ko_argv(cluster.plan, "status")), "a status without problems")
     assert "OVN-" not in cluster.on("node1", "iptables-save")
+    assert "kube-ovn" not in cluster.on("node1", "nft", "list", "tables").split()
+    assert not [workload["metadata"]["name"] for workload in cluster.all("daemonset,deployment", SYSTEM) if is_kube_ovn(workload)]
+    assert election_timers(cluster) == {"5000"}
+
+
+def test_a_field_that_would_be_lost_blocks_the_takeover(cluster: Cluster) -> None:
+    """A field is added to Kube-OVN's CRD, as a newer release does."""
+    field = "/spec/versions/0/schema/openAPIV3Schema/properties/spec/properties/novelty"
+    patch_crd = ("patch", "crd", "vlans.kubeovn.io", "--type=json", "-p")
+    patch_vlan = ("patch", "vlan", "wired", "--type=merge", "-o", "yaml", "-p")
+    cluster.kubectl(*patch_crd, json.dumps([{"op": "add", "path": field, "value": {"type": "boolean"}}]))
+    try:
+        cluster.eventually(lambda: "novelty" in cluster.kubectl(*patch_vlan, '{"spec": {"novelty": true}}'), "the new field")
+        done = subprocess.run(migrate_argv(cluster, "start"), capture_output=True, text=True, check=False)
+    finally:
+        cluster.kubectl(*patch_vlan, '{"spec": {"novelty": null}}')
+        cluster.kubectl(*patch_crd, json.dumps([{"op": "remove", "path": field}]))
+    assert done.returncode == 1
+    assert "Vlan wired\n    spec.novelty: ovnloom does not have this field" in done.stdout
+    assert not json.loads(migrate(cluster, "status", "--output=json"))["started"]
 
 
 def test_takeover(cluster: Cluster) -> None:
@@ -250,6 +284,8 @@ def test_rollback(cluster: Cluster) -> None:
         migrate(cluster, "rollback")
         check_new_pod(cluster)
     assert addresses(cluster) == before
+    gateways = cluster.kubectl("get", "nodes", f"--selector={ANNOTATION}external-gw=true,!{REMEMBERED}", "-o", "name")
+    assert gateways.split() == ["node/node2", "node/node3"]
     assert json.loads(install.run_helm(cluster.plan, "list", "-o", "json"))[0]["name"] == RELEASE
 
 
