@@ -65,6 +65,8 @@ PATHS = folders("e2e/paths")
 TRIPLES = ("triples-0", "triples-1", "triples-2", "triples-3")  # each has about as many Pods as the pairs
 ALERTS, WIRE, OUTAGES, MANY_VPCS = (files("e2e", name) for name in ("alerts", "on_the_wire", "outages", "many_vpcs"))
 FROM_RELEASE, CILIUM = files("upgrade", "from_release"), files("addons", "cilium")
+FROM_KUBE_OVN, INTERRUPTED = files("upgrade", "from_kube_ovn"), "interrupted or middle"
+WITH_TLS_AND_NFTABLES = {"OVNLOOM_KUBE_OVN_STACK": "dual", "OVNLOOM_KUBE_OVN_TLS": "true", "OVNLOOM_KUBE_OVN_PROXY": "nftables"}
 UPLINKS = files("kernel", "uplinks", "uplink_services")
 OVN_UPGRADE = files("kernel", "another_ovn")
 OVN_26_03 = {"OVNLOOM_OVN": "26.03", "OVNLOOM_IMAGE": ""}
@@ -74,7 +76,8 @@ PARTS = (
     Part("servers", folders("functional", "agent"), how="side by side"),
     Part("packaging", folders("packaging", "chaos"), how="side by side"),
     Part("sandbox", folders("sandbox")),
-    Part("kernel", (*kernel_tests.TESTS, *kernel_tests.MORE_TESTS), without=(*UPLINKS, *OVN_UPGRADE), how="guest"),
+    Part("kernel", kernel_tests.TESTS, without=(*UPLINKS, *OVN_UPGRADE), how="guest"),
+    Part("kernel-plugins", kernel_tests.MORE_TESTS, how="guest"),
     Part("kernel-uplinks", UPLINKS, how="guest"),
     Part("kernel-ovn-upgrade", (*OVN_UPGRADE, *files("packaging", "older_controller")), how="guest"),
     Part("kernel-ovn-upgrade-26.03", OVN_UPGRADE, how="guest", builds=OVN_26_03),
@@ -113,7 +116,8 @@ PARTS = (
     Part("upgrade-early", files("upgrade", "from_early_release")),
     Part("masters", files("upgrade", "masters")),
     Part("other-cni", files("upgrade", "from_another_cni")),
-    *split(Part("takeover", files("upgrade", "from_kube_ovn"), needs=OF_KUBE_OVN), takeover_interrupted="interrupted or middle"),
+    Part("takeover", FROM_KUBE_OVN, keyword=f"not ({INTERRUPTED})", variables=WITH_TLS_AND_NFTABLES, needs=OF_KUBE_OVN),
+    Part("takeover-interrupted", FROM_KUBE_OVN, keyword=INTERRUPTED, needs=OF_KUBE_OVN),
     Part("takeover-kernel", files("upgrade", "kernel_takeover"), needs=OF_KUBE_OVN[:2]),
     Part("takeover-kubevirt", files("upgrade", "takeover_with_a_machine"), needs=(*OF_KUBE_OVN[:2], "OVNLOOM_KUBEVIRT")),
     Part("addons", files("addons", "metallb", "local_dns", "virtual_machine"), cluster=CONTAINERS),
