@@ -69,7 +69,6 @@ UNSERVED_KEYS = {
     AGENT: {
         "--host-tunnel-src": "func.HOST_TUNNEL_SRC",
         "--set-vxlan-tx-off": "func.SET_VXLAN_TX_OFF",
-        "--set-geneve-tx-off": "func.SET_GENEVE_TX_OFF",
         "--max-mtu": "networking.maxMtu",
     },
     CENTRAL: {"TLS_MAX_VERSION": "networking.TLS_MAX_VERSION"},

@@ -188,7 +188,7 @@ func:
   ENABLE_ANP: &anp {idle: AdminNetworkPolicies are enforced whenever their CRDs are installed, only: true}
   ENABLE_DNS_NAME_RESOLVER: &resolver {idle: domain names in policies are looked up unless config.morePlugins.acl.dns is false, only: true}
   SET_VXLAN_TX_OFF: {only: false}
-  SET_GENEVE_TX_OFF: {only: false}
+  SET_GENEVE_TX_OFF: &geneve-offload {idle: the offloads of the Geneve device are left as they are, only: false}
   ENCAP_CHECKSUM: {only: true}
   HOST_TUNNEL_SRC: {only: false}
   ENABLE_TUNNEL_NOTRACK: idle
@@ -317,7 +317,7 @@ features:
   ENABLE_ANP: *anp
   ENABLE_DNS_NAME_RESOLVER: *resolver
   SET_VXLAN_TX_OFF: {only: false}
-  SET_GENEVE_TX_OFF: {only: false}
+  SET_GENEVE_TX_OFF: *geneve-offload
   OVSDB_CON_TIMEOUT: idle
   OVSDB_INACTIVITY_TIMEOUT: idle
   ENABLE_OVN_LB_PREFER_LOCAL: {use: func.ENABLE_OVN_LB_PREFER_LOCAL, only: false}

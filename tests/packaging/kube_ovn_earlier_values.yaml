@@ -10,7 +10,7 @@ kube-ovn:
   restart_ovs: false
   cni_conf: {CHECK_GATEWAY: true, LOGICAL_GATEWAY: false}
   externalOvnCentral: {endpoint: ''}
-  func: {ENABLE_EIP_SNAT: true, ENABLE_OVN_LB_PREFER_LOCAL: false, LS_CT_SKIP_DST_LPORT_IPS: true}
+  func: {ENABLE_EIP_SNAT: true, ENABLE_OVN_LB_PREFER_LOCAL: false, LS_CT_SKIP_DST_LPORT_IPS: true, SET_GENEVE_TX_OFF: true}
   networking: {POD_DEFAULT_FIP_TYPE: '', TLS_MIN_VERSION: '', TLS_MAX_VERSION: ''}
   performance: {MODULES: kube_ovn_fastpath.ko, RPMS: openvswitch-kmod, OVS_VSCTL_CONCURRENCY: 100}
 kube-ovn-v2:
@@ -19,7 +19,7 @@ kube-ovn-v2:
   central: {labels: {app: kube-ovn-central}, resources: {requests: {cpu: 300m, memory: 200Mi}, limits: {cpu: '3', memory: 4Gi}}}
   controller: {labels: {app: kube-ovn-controller}, resources: {requests: {cpu: 200m, memory: 200Mi}, limits: {cpu: 1000m, memory: 1Gi}}}
   monitor: {labels: {app: kube-ovn-monitor}, resources: {requests: {cpu: 200m, memory: 200Mi}, limits: {cpu: 200m, memory: 200Mi}}}
-  features: {ENABLE_OVN_LB_PREFER_LOCAL: false, LS_CT_SKIP_DST_LPORT_IPS: true}
+  features: {ENABLE_OVN_LB_PREFER_LOCAL: false, LS_CT_SKIP_DST_LPORT_IPS: true, SET_GENEVE_TX_OFF: true}
   networking: {tlsMinVersion: '', tlsMaxVersion: ''}
   ovsOvn: {resources: {requests: {cpu: 200m, memory: 200Mi}, limits: {cpu: '2', memory: 1000Mi}}, upgrade: {versionCompatibility: '25.03'}}
   performance: {ovsVsctlConcurrency: 100}
