@@ -226,7 +226,8 @@ def migrate_with_interruptions(cluster: Cluster, verb: str) -> None:
 
 def addresses(cluster: Cluster) -> Json:
     of_pods = {name: (pod.uid, pod.addresses, pod.mac) for name, pod in pods(cluster).items()}
-    return of_pods | {"routers": sorted(cluster.northbound("--columns=name,mac,networks", "list", "Logical_Router_Port").split("\n\n"))}
+    router_ports = cluster.northbound("--columns=name,mac,networks", "list", "Logical_Router_Port")
+    return of_pods | {"routers": sorted(router_ports.strip().split("\n\n"))}
 
 
 def election_timers(cluster: Cluster) -> set[str]:
