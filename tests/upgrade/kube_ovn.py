@@ -15,7 +15,7 @@ from pathlib import Path
 
 from ovnloom.sandbox import install, network, store
 from ovnloom.sandbox.command import run
-from ovnloom.sandbox.container import Machine
+from ovnloom.sandbox.container import Machine, launch
 from ovnloom.sandbox.plan import OUTSIDE
 from ovnloom.sandbox.roots import product_root
 from tests.e2e.cluster import SYSTEM, Cluster, Json
@@ -38,6 +38,16 @@ ovs-appctl -t ovs-vswitchd exit; ovs-appctl -t ovsdb-server exit'
 WITH_RAW_SOCKETS = """
 cp -L /usr/sbin/ovs-vswitchd /usr/local/sbin/
 setcap cap_net_admin,cap_net_bind_service,cap_net_raw,cap_sys_admin+eip /usr/local/sbin/ovs-vswitchd
+"""
+# The userspace switch rewrites all flags of a new port to make it promiscuous. The agent of Kube-OVN 1.17 brings a Pod's veth up at the
+# same time, and the switch may undo that. This acts only while that agent runs, so it cannot hide such a fault of ours.
+KEEP_VETHS_UP = """
+ip -oneline monitor link | while read -r _ link flags _; do
+    case "$link $flags" in
+        *,UP*) ;;
+        *_h@*PROMISC*) pidof kube-ovn-daemon && ip link set "${link%@*}" up ;;
+    esac
+done
 """
 # Kube-OVN takes the first NIC that fits one of its names, which in a container would be eth1 instead of br-phy.
 MACHINE_NIC = "tunnel0"
@@ -79,6 +89,7 @@ def prepare_container(cluster: Cluster, node: str) -> None:
     network.ip(space, "address flush dev eth1", "link set eth1 arp off", "link set eth2 up", f"address add {address} dev br-phy")
     network.ip(space, "link set br-phy up", f"link set br-{PROVIDER} up")
     network.checksum_off(space, "br-phy")
+    launch(Machine(cluster.plan, node), ["sh", "-c", KEEP_VETHS_UP], "keep-veths-up")
 
 
 def import_images(cluster: Cluster) -> None:
