@@ -12,7 +12,7 @@ from uuid import uuid4
 
 import pytest
 
-from ovnloom.sandbox import bed, install, teardown
+from ovnloom.sandbox import addons, bed, build, install, teardown
 from ovnloom.sandbox.cluster import ko_argv
 from ovnloom.sandbox.command import run
 from ovnloom.sandbox.paths import default_cache
@@ -67,6 +67,8 @@ CILIUM = {
 def cluster() -> Iterator[Cluster]:
     plan = make_plan(default_cache(), f"t{uuid4().hex[:8]}", Options(nodes=1, machines=2))
     cluster = Cluster(plan)
+    build.build_all(plan, Board(), install=False)
+    addons.build_cilium(plan.cache)  # CoreDNS waits for a network, and would miss its progress deadline during a first build
     try:
         bed.up(plan, Board(), install_packages=False, bare=True)
         for node in plan.machines:
