@@ -133,7 +133,10 @@ def chart_values(installation: Sequence[Json]) -> Json:
 def unserved_values(installation: Sequence[Json]) -> Json:
     workloads = main_workloads(installation)
     found = {key: value for name, keys in UNSERVED_KEYS.items() for key, value in _translated(settings_of(workloads[name]), keys)}
-    return _nested({key: value for key, value in found.items() if value})
+    unserved = {key: value for key, value in found.items() if value}
+    if settings_of(workloads[AGENT]).get("--encap-checksum") == "false":
+        unserved["func.ENCAP_CHECKSUM"] = False
+    return _nested(unserved)
 
 
 def _values(installation: Sequence[Json]) -> Iterator[tuple[str, Any]]:

@@ -26,6 +26,11 @@ def test_only_features_that_somebody_turned_on_block_a_takeover() -> None:
     assert unserved_values(installation("--enable-ovn-ipsec=true")) == {"func": {"ENABLE_OVN_IPSEC": True}}
 
 
+def test_tunnels_without_checksums_block_a_takeover() -> None:
+    assert not unserved_values(installation("--encap-checksum=true", of=AGENT))
+    assert unserved_values(installation("--encap-checksum=false", of=AGENT)) == {"func": {"ENCAP_CHECKSUM": False}}
+
+
 def test_a_limit_of_the_mtu_blocks_a_takeover() -> None:
     assert not unserved_values(installation("--max-mtu=0", of=AGENT))
     assert unserved_values(installation("--max-mtu=1400", of=AGENT)) == {"networking": {"maxMtu": 1400}}
