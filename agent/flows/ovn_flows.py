@@ -45,7 +45,7 @@ class OvnFlows:
         if isinstance(layout, Unsupported):
             return f"{layout.reason}. Pods have their network, but these are off: {_TURNED_OFF}. Use an image with a supported OVN"
         if layout and layout.northd.northd_fault:
-            return f"ovn-northd {layout.northd.series} {layout.northd.northd_fault}. Use ovnloom's default image"
+            return f"ovn-northd {layout.northd.series} {layout.northd.northd_fault}. Use ovnloom's default image, or complete the takeover"
         return ""
 
     async def run(self) -> None:
