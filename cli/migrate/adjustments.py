@@ -2,25 +2,15 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator
 
 from ovnloom.cli.migrate.objects import Json
 from ovnloom.core.kube.kinds import IPS, VPCS
-from ovnloom.core.kube.names import ANNOTATION, CHASSIS, RESERVED_LABEL
-from ovnloom.core.ovn.replica import Replica
+from ovnloom.core.kube.names import RESERVED_LABEL
 from ovnloom.sdk.routes import ONLY_EXTRA
 
 DNAT_RULES, FIPS = "ovn-dnat-rules.kubeovn.io", "ovn-fips.kubeovn.io"
 PATCHED = (VPCS.resource, IPS.resource, FIPS)
-GATEWAY_LABEL = ANNOTATION + "external-gw"
-
-
-def unlabelled_gateways(nodes: Sequence[Json], replica: Replica) -> list[str]:
-    """The nodes that need the label back. Kube-OVN's controller clears it when it restarts, but its router ports keep their gateways."""
-    if any(node["metadata"].get("labels", {}).get(GATEWAY_LABEL) == "true" for node in nodes):
-        return []
-    chassis = {row["chassis_name"] for row in replica.table("Gateway_Chassis").values() if row.is_inherited}
-    return [node["metadata"]["name"] for node in nodes if node["metadata"].get("annotations", {}).get(CHASSIS) in chassis]
 
 
 def patch(resource: str, obj: Json) -> Json:

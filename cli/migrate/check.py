@@ -16,7 +16,7 @@ import yaml
 from ovnloom.cli.kubectl_ko.cluster import Cluster, Pod
 from ovnloom.cli.kubectl_ko.collect import ask_each, run_commands
 from ovnloom.cli.kubectl_ko.errors import CommandError
-from ovnloom.cli.migrate import adjustments, fields, installers, northbound, objects
+from ovnloom.cli.migrate import adjustments, fields, gateway_labels, installers, northbound, objects
 from ovnloom.cli.migrate.chart import RELEASE_NAME, Chart, configuration
 from ovnloom.cli.migrate.objects import AGENT, CENTRAL, CONTROLLER, CRD, Json
 from ovnloom.cli.migrate.values import (
@@ -255,10 +255,10 @@ def _mark_inherited_rows(dry_run: DryRun) -> None:
 
 def _label_gateway_nodes(dry_run: DryRun, report: Report) -> None:
     nodes = [plain(node) for node in dry_run.caches[NODES.resource].all()]
-    for name in adjustments.unlabelled_gateways(nodes, dry_run.database.replica):
-        dry_run.put({"apiVersion": "v1", "kind": "Node", "metadata": {"name": name, "labels": {adjustments.GATEWAY_LABEL: "true"}}})
+    for name in gateway_labels.unlabelled_gateways(nodes, dry_run.database.replica):
+        dry_run.put({"apiVersion": "v1", "kind": "Node", "metadata": {"name": name, "labels": {gateway_labels.GATEWAY_LABEL: "true"}}})
         report.differences.append(
-            Finding(f"Node {name}", f"it is a gateway, and gets {adjustments.GATEWAY_LABEL}=true back, which Kube-OVN has cleared")
+            Finding(f"Node {name}", f"it is a gateway, and gets {gateway_labels.GATEWAY_LABEL}=true back, which Kube-OVN has cleared")
         )
 
 

@@ -9,7 +9,7 @@ from typing import Any
 
 from ovnloom.cli.kubectl_ko.cluster import Cluster
 from ovnloom.cli.kubectl_ko.errors import CommandError
-from ovnloom.cli.migrate.objects import CENTRAL, Json
+from ovnloom.cli.migrate.objects import CENTRAL, Json, ready_pod
 from ovnloom.core.kube.names import VENDOR
 from ovnloom.core.ovn.encode import encode
 from ovnloom.core.ovn.ops import Delete, Mutate, Op, Ref
@@ -18,6 +18,7 @@ from ovnloom.core.ovn.rows import ReplicaRow
 from ovnloom.core.ovn.schema import OWNER_TAG, TABLES
 from ovnloom.sdk.simulation.memory import Database, database_of
 
+CLIENT = ("ovsdb-client", "--no-leader-only", "--timeout=120")
 SERVER, NAME = "unix:/var/run/ovn/ovnnb_db.sock", "OVN_Northbound"
 OPS_AT_ONCE = 200  # a transaction is one argument of a program
 PORTS, ROUTER_PORTS, ROUTES = "Logical_Switch_Port", "Logical_Router_Port", "Logical_Router_Static_Route"
@@ -41,10 +42,8 @@ OUR_PORT_OPTIONS = ("requested-chassis", "activation-strategy")
 
 
 def _ovsdb_client(cluster: Cluster, *words: str) -> Any:
-    ready = [pod for pod in cluster.pods_of(CENTRAL) if pod.ready]
-    if not ready:
-        raise CommandError(f"no Pod of {CENTRAL} is ready")
-    return json.loads(cluster.exec(ready[0], "ovsdb-client", "--no-leader-only", "-t", "120", words[0], SERVER, *words[1:]))
+    member = ready_pod(cluster, CENTRAL)
+    return json.loads(cluster.exec(member, *CLIENT, words[0], SERVER, *words[1:]))
 
 
 def _transact(cluster: Cluster, operations: Sequence[Json]) -> list[Json]:

@@ -7,7 +7,7 @@ import time
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from typing import Any, TypeAlias
 
-from ovnloom.cli.kubectl_ko.cluster import Cluster
+from ovnloom.cli.kubectl_ko.cluster import Cluster, Pod
 from ovnloom.cli.kubectl_ko.errors import CommandError
 
 Json: TypeAlias = dict[str, Any]
@@ -59,6 +59,13 @@ def named(objects: Iterable[Json], kind: str, name: str) -> Json | None:
 
 def of_kinds(objects: Iterable[Json], *kinds: str) -> list[Json]:
     return [obj for obj in objects if obj["kind"] in kinds]
+
+
+def ready_pod(cluster: Cluster, app: str) -> Pod:
+    for pod in cluster.pods_of(app):
+        if pod.ready:
+            return pod
+    raise CommandError(f"no Pod of {app} is ready")
 
 
 def pod_spec(obj: Json) -> Json:

@@ -4,31 +4,22 @@ from __future__ import annotations
 
 import json
 
-from ovnloom.cli.kubectl_ko.cluster import Cluster, Pod, output
+from ovnloom.cli.kubectl_ko.cluster import Cluster, output
 from ovnloom.cli.kubectl_ko.database import NB, SB, Database
-from ovnloom.cli.kubectl_ko.errors import CommandError
-from ovnloom.cli.migrate.objects import CENTRAL, CONTROLLER
-
-CLIENT = ("ovsdb-client", "--no-leader-only", "--timeout=120")
+from ovnloom.cli.migrate.northbound import CLIENT
+from ovnloom.cli.migrate.objects import CENTRAL, CONTROLLER, ready_pod
 
 
 def restore(cluster: Cluster) -> None:
     """Convert each database whose schema is older than that in the image of the running controller."""
-    controller = _ready_pod(cluster, CONTROLLER)
-    member = _ready_pod(cluster, CENTRAL)
+    controller = ready_pod(cluster, CONTROLLER)
+    member = ready_pod(cluster, CENTRAL)
     for database in (NB, SB):
         schema = cluster.exec(controller, "cat", f"/usr/share/ovn/ovn-{database.short}.ovsschema")
         served = cluster.exec(member, *CLIENT, "get-schema-version", _socket(database), database.name)
         if _numbers(served) < _numbers(json.loads(schema)["version"]):
             convert = cluster.exec_argv(member, *CLIENT, "convert", _socket(database), "/dev/stdin", stdin=True)
             output(convert, stdin=schema.encode())
-
-
-def _ready_pod(cluster: Cluster, app: str) -> Pod:
-    for pod in cluster.pods_of(app):
-        if pod.ready:
-            return pod
-    raise CommandError(f"no Pod of {app} is ready")
 
 
 def _socket(database: Database) -> str:

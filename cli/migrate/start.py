@@ -14,7 +14,7 @@ from pathlib import Path
 from ovnloom.cli.kubectl_ko import database
 from ovnloom.cli.kubectl_ko.cluster import Cluster, Pod
 from ovnloom.cli.kubectl_ko.errors import CommandError
-from ovnloom.cli.migrate import adjustments, northbound, objects, state
+from ovnloom.cli.migrate import adjustments, gateway_labels, northbound, objects, state
 from ovnloom.cli.migrate.chart import RELEASE_NAME, RELEASE_NAMESPACE, Chart
 from ovnloom.cli.migrate.gateways import replace_gateways
 from ovnloom.cli.migrate.objects import AGENT, CONTROLLER, CRD, SWITCH, Json
@@ -125,8 +125,8 @@ def _replace_controller(steps: Steps) -> None:
                     cluster.kubectl("patch", resource, obj["metadata"]["name"], "--type=merge", "-p", json.dumps(patch))
         copy = northbound.read(cluster)
         northbound.write(cluster, copy, northbound.vendor_marks(copy.replica, steps.dnat_rules(), cluster.objects(VPCS.resource)))
-        if gateways := adjustments.unlabelled_gateways(cluster.objects("nodes"), northbound.read(cluster).replica):
-            cluster.kubectl("label", "nodes", *gateways, "--overwrite", f"{adjustments.GATEWAY_LABEL}=true")
+        if gateways := gateway_labels.unlabelled_gateways(cluster.objects("nodes"), northbound.read(cluster).replica):
+            cluster.kubectl("label", "nodes", *gateways, "--overwrite", f"{gateway_labels.GATEWAY_LABEL}=true")
         if not northbound.has_our_schema(cluster):  # our members convert it; their ovn-northd waits for our controller
             steps.replace_databases()
         steps.replace("Deployment", CONTROLLER)

@@ -7,7 +7,7 @@ from functools import cache
 from uuid import uuid4
 
 from ovnloom.cli.migrate import check
-from ovnloom.cli.migrate.adjustments import GATEWAY_LABEL
+from ovnloom.cli.migrate.gateway_labels import GATEWAY_LABEL
 from ovnloom.cli.migrate.northbound import PORTS, ROUTES, for_kube_ovn, rows, vendor_marks
 from ovnloom.core.ovn.ops import Insert, Mutate, Ref
 from ovnloom.sdk.testing import Database
