@@ -25,14 +25,13 @@ T = TypeVar("T", bound=Object)
 # If their uids differ, it was deleted and created again, and the cache did not see the time between.
 OnChange: TypeAlias = Callable[[Kind[Any], Key, Object | None, Object | None], None]
 
-_IGNORED_METADATA = frozenset({"resource_version", "generation"})
 _NO_VALUES: frozenset[str] = frozenset()
 SPARE_VALUES = 100
 
 
 @cache
 def _compared(struct: type[Object]) -> Callable[[Object], object]:
-    names = [f"metadata.{name}" for name in Metadata.__struct_fields__ if name not in _IGNORED_METADATA]
+    names = [f"metadata.{name}" for name in Metadata.__struct_fields__ if name != "resource_version"]
     for field in msgspec.structs.fields(struct):
         if field.name != "metadata" and not (field.name == "status" and field.type is msgspec.Raw):
             names.append(field.name)
@@ -40,9 +39,10 @@ def _compared(struct: type[Object]) -> Callable[[Object], object]:
 
 
 def differs(old: Object, new: Object) -> bool:
-    """Whether any field differs but ``metadata.resourceVersion``, ``metadata.generation`` and a raw ``status``.
+    """Whether any field differs but ``metadata.resourceVersion`` and a raw ``status``. Costs about a microsecond.
 
-    The first two change with every write, and a raw status is one that we write ourselves. Costs about a microsecond.
+    The first changes with every write, and a raw status is one that we write ourselves. A new generation counts even if the spec decodes
+    as before, because conditions have to name it as their ``observedGeneration``.
     """
     fields = _compared(type(old))
     return fields(old) != fields(new)

@@ -104,6 +104,15 @@ def test_a_full_subnet_has_a_successor_that_gets_a_second_family(cluster: Cluste
     assert cluster.get("subnet", large)["status"]["v4usingIPs"] == 2
 
 
+def test_kubectl_wait_returns_after_a_field_is_set_to_its_default(cluster: Cluster, own_subnet: Callable[[], str]) -> None:
+    name = own_subnet()
+    cluster.create(subnet_spec(name, "10.93.9.0/24"))
+    cluster.wait("condition=Ready", f"subnet/{name}")
+    cluster.settle()
+    assert "no change" not in cluster.kubectl("patch", "subnet", name, "--type=merge", "-p", '{"spec": {"u2oInterconnection": false}}')
+    assert "condition met" in cluster.kubectl("wait", "--for=condition=Ready", f"subnet/{name}", "--timeout=60s")
+
+
 def test_a_subnet_is_renumbered_pod_by_pod(cluster: Cluster, namespace: str, own_subnet: Callable[[], str]) -> None:
     name, nodes = own_subnet(), cluster.plan.nodes
     cluster.create(subnet_spec(name, "10.93.4.0/24", namespace=namespace))

@@ -150,12 +150,13 @@ def test_one_list_is_enough_after_a_restore(before: Any, backup: int, after: Any
 
 def test_what_is_compared() -> None:
     pod = Pod(metadata=Metadata(name="a", resource_version="1", generation=1), spec=PodSpec(node_name="n"))
-    same = Pod(metadata=Metadata(name="a", resource_version="2", generation=2), spec=PodSpec(node_name="n"))
+    same = Pod(metadata=Metadata(name="a", resource_version="2", generation=1), spec=PodSpec(node_name="n"))
     assert not differs(pod, same)
     for name, value in {
         "labels": {"a": "b"},
         "annotations": {"a": "b"},
         "uid": "u",
+        "generation": 2,
         "deletion_timestamp": "t",
         "finalizers": ["f"],
     }.items():
