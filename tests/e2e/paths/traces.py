@@ -21,6 +21,8 @@ REQUEST_ONLY = ("reply lost", "reply from another address")
 def disagreements(site: Site, results: Sequence[tuple[Case, Outcome]]) -> list[tuple[Case, str]]:
     """The cases whose verdict differs from their real outcome. Those that the trace leaves undecided count only if they are many."""
     questions = [question(case.request) for case, _ in results]
+    # A gateway node that has become NotReady since the packets were sent, as overloaded guests do, is no next hop in a trace.
+    site.cluster.wait("condition=Ready", *(f"node/{node}" for node in site.network.nodes))
     lines = run(ko_argv(site.cluster.plan, "trace", "--stdin"), stdin="\n".join(dict.fromkeys(questions)), timeout=300).splitlines()
     answers = {answer["question"]: answer for answer in map(json.loads, lines)}
     wrong, undecided = [], []
@@ -31,7 +33,7 @@ def disagreements(site: Site, results: Sequence[tuple[Case, Outcome]]) -> list[t
         elif answer["verdict"] == "unknown" or (answer["needsRoute"] and case.peer != Peer.ROUTED_HOST):
             undecided.append((case, f"trace cannot tell ({asked}: {answer['reason'] or 'it needs a route to ' + answer['needsRoute']})"))
         elif not any(agrees(said, case, outcome) for said in (answer, *answer["alternatives"])):
-            said = f"{answer['reaches']} sees {answer['seenSource']}. {answer['reason']}"
+            said = f"{answer['reaches']} sees {answer['seenSource']}. {answer['reason']} Alternatives: {answer['alternatives']}"
             wrong.append((case, f"trace says {answer['verdict']} ({asked}: {said}; really {outcome})"))
     return wrong + (undecided if len(undecided) > MOST_UNDECIDED * len(results) else [])
 
