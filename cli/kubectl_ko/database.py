@@ -13,6 +13,8 @@ from typing import BinaryIO, NamedTuple
 from ovnloom.cli.kubectl_ko.cluster import Cluster, Pod
 from ovnloom.cli.kubectl_ko.errors import CommandError, explain_kubectl
 
+OVSDB_CLIENT = ("ovsdb-client", "--no-leader-only", "--timeout=120")
+
 
 class Database(NamedTuple):
     short: str

@@ -8,6 +8,7 @@ from collections.abc import Collection, Iterable, Iterator, Sequence
 from typing import Any
 
 from ovnloom.cli.kubectl_ko.cluster import Cluster
+from ovnloom.cli.kubectl_ko.database import OVSDB_CLIENT
 from ovnloom.cli.kubectl_ko.errors import CommandError
 from ovnloom.cli.migrate.objects import CENTRAL, Json, ready_pod
 from ovnloom.core.kube.names import VENDOR
@@ -18,7 +19,6 @@ from ovnloom.core.ovn.rows import ReplicaRow
 from ovnloom.core.ovn.schema import OWNER_TAG, TABLES
 from ovnloom.sdk.simulation.memory import Database, database_of
 
-CLIENT = ("ovsdb-client", "--no-leader-only", "--timeout=120")
 SERVER, NAME = "unix:/var/run/ovn/ovnnb_db.sock", "OVN_Northbound"
 OPS_AT_ONCE = 200  # a transaction is one argument of a program
 PORTS, ROUTER_PORTS, ROUTES = "Logical_Switch_Port", "Logical_Router_Port", "Logical_Router_Static_Route"
@@ -43,7 +43,7 @@ OUR_PORT_OPTIONS = ("requested-chassis", "activation-strategy")
 
 def _ovsdb_client(cluster: Cluster, *words: str) -> Any:
     member = ready_pod(cluster, CENTRAL)
-    return json.loads(cluster.exec(member, *CLIENT, words[0], SERVER, *words[1:]))
+    return json.loads(cluster.exec(member, *OVSDB_CLIENT, words[0], SERVER, *words[1:]))
 
 
 def _transact(cluster: Cluster, operations: Sequence[Json]) -> list[Json]:

@@ -62,6 +62,7 @@ def of_kinds(objects: Iterable[Json], *kinds: str) -> list[Json]:
 
 
 def ready_pod(cluster: Cluster, app: str) -> Pod:
+    """Returns the first ready Pod of *app*. Raises ``CommandError`` if there is none."""
     for pod in cluster.pods_of(app):
         if pod.ready:
             return pod

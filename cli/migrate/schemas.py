@@ -5,8 +5,7 @@ from __future__ import annotations
 import json
 
 from ovnloom.cli.kubectl_ko.cluster import Cluster, output
-from ovnloom.cli.kubectl_ko.database import NB, SB, Database
-from ovnloom.cli.migrate.northbound import CLIENT
+from ovnloom.cli.kubectl_ko.database import NB, OVSDB_CLIENT, SB, Database
 from ovnloom.cli.migrate.objects import CENTRAL, CONTROLLER, ready_pod
 
 
@@ -16,9 +15,9 @@ def restore(cluster: Cluster) -> None:
     member = ready_pod(cluster, CENTRAL)
     for database in (NB, SB):
         schema = cluster.exec(controller, "cat", f"/usr/share/ovn/ovn-{database.short}.ovsschema")
-        served = cluster.exec(member, *CLIENT, "get-schema-version", _socket(database), database.name)
+        served = cluster.exec(member, *OVSDB_CLIENT, "get-schema-version", _socket(database), database.name)
         if _numbers(served) < _numbers(json.loads(schema)["version"]):
-            convert = cluster.exec_argv(member, *CLIENT, "convert", _socket(database), "/dev/stdin", stdin=True)
+            convert = cluster.exec_argv(member, *OVSDB_CLIENT, "convert", _socket(database), "/dev/stdin", stdin=True)
             output(convert, stdin=schema.encode())
 
 
