@@ -5,7 +5,6 @@ Nothing is written before the rows of the contributing object are committed. An 
 
 from __future__ import annotations
 
-import functools
 from collections import defaultdict
 from collections.abc import Callable, Collection, Container, Iterable, Mapping
 from dataclasses import dataclass
@@ -27,7 +26,7 @@ from ovnloom.core.kube.names import (
     RESERVED_LABEL,
     RETIRING_BLOCKS,
 )
-from ovnloom.core.kube.resource import Key, Kind, Metadata, Object, OwnerReference, Status
+from ovnloom.core.kube.resource import Key, Kind, Metadata, Object, OwnerReference, has_published_status
 
 if TYPE_CHECKING:
     from ovnloom.core.kube.cache import Cache
@@ -82,7 +81,7 @@ class Publisher:
         self._blocked: set[Key] = set()
         self._ready: FairQueue[Comparison] = FairQueue()  # with a lane for each Namespace of contributors
         self._in_flight: dict[Key, list[Comparison]] = {}  # objects that are being written, with what to compare after the answer
-        self._with_status = {name for name, kind in kinds.items() if _has_published_status(kind.struct)}
+        self._with_status = {name for name, kind in kinds.items() if has_published_status(kind.struct)}
         self.statuses_due: dict[Key, None] = {}  # objects whose status is to be compared
         self._held_back: dict[Key, None] | None = None
         self._created_early: set[Key] = set()
@@ -364,14 +363,6 @@ def _same_otherwise(old: Object, new: Object) -> bool:
         getattr(old, f) == getattr(new, f)
         for f in old.__struct_fields__
         if f != "metadata" and not isinstance(getattr(old, f), msgspec.Raw)
-    )
-
-
-@functools.cache
-def _has_published_status(struct: type[Object]) -> bool:
-    """Whether the hook ``status`` is called for a kind: its *struct* has ``status`` as a whole, or at least the conditions."""
-    return any(
-        f.name == "status" and isinstance(f.type, type) and issubclass(f.type, msgspec.Raw | Status) for f in msgspec.structs.fields(struct)
     )
 
 

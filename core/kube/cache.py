@@ -16,7 +16,7 @@ import msgspec
 
 from ovnloom.core.base.renamed import older_name
 from ovnloom.core.kube.compact import CompressedObjects, Interner
-from ovnloom.core.kube.resource import Key, Kind, Metadata, Object, key_of
+from ovnloom.core.kube.resource import Key, Kind, Metadata, Object, has_published_status, key_of
 from ovnloom.core.kube.wire import version_of
 
 T = TypeVar("T", bound=Object)
@@ -31,7 +31,8 @@ SPARE_VALUES = 100
 
 @cache
 def _compared(struct: type[Object]) -> Callable[[Object], object]:
-    names = [f"metadata.{name}" for name in Metadata.__struct_fields__ if name != "resource_version"]
+    ignored = {"resource_version"} if has_published_status(struct) else {"resource_version", "generation"}
+    names = [f"metadata.{name}" for name in Metadata.__struct_fields__ if name not in ignored]
     for field in msgspec.structs.fields(struct):
         if field.name != "metadata" and not (field.name == "status" and field.type is msgspec.Raw):
             names.append(field.name)
@@ -41,8 +42,8 @@ def _compared(struct: type[Object]) -> Callable[[Object], object]:
 def differs(old: Object, new: Object) -> bool:
     """Whether any field differs but ``metadata.resourceVersion`` and a raw ``status``. Costs about a microsecond.
 
-    The first changes with every write, and a raw status is one that we write ourselves. A new generation counts even if the spec decodes
-    as before, because conditions have to name it as their ``observedGeneration``.
+    The first changes with every write, and a raw status is one that we write ourselves. ``metadata.generation`` counts only for a kind
+    whose status we publish: its conditions have to name a new generation even if the spec decodes as before.
     """
     fields = _compared(type(old))
     return fields(old) != fields(new)

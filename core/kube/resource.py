@@ -8,6 +8,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass, field
+from functools import cache
 from inspect import signature
 from operator import itemgetter
 from typing import TYPE_CHECKING, Any, Generic, NamedTuple, TypeVar
@@ -82,6 +83,15 @@ class Status(Fields):
     """
 
     conditions: Conditions = []
+
+
+@cache
+def has_published_status(struct: type[Object]) -> bool:
+    """Returns whether the hook ``status`` is called for a kind: its *struct* has ``status`` as a whole, or at least the conditions."""
+    for member in msgspec.structs.fields(struct):
+        if member.name == "status":
+            return isinstance(member.type, type) and issubclass(member.type, msgspec.Raw | Status)
+    return False
 
 
 T = TypeVar("T", bound=Object)

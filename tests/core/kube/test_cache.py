@@ -150,19 +150,22 @@ def test_one_list_is_enough_after_a_restore(before: Any, backup: int, after: Any
 
 def test_what_is_compared() -> None:
     pod = Pod(metadata=Metadata(name="a", resource_version="1", generation=1), spec=PodSpec(node_name="n"))
-    same = Pod(metadata=Metadata(name="a", resource_version="2", generation=1), spec=PodSpec(node_name="n"))
+    same = Pod(metadata=Metadata(name="a", resource_version="2", generation=2), spec=PodSpec(node_name="n"))
     assert not differs(pod, same)
     for name, value in {
         "labels": {"a": "b"},
         "annotations": {"a": "b"},
         "uid": "u",
-        "generation": 2,
         "deletion_timestamp": "t",
         "finalizers": ["f"],
     }.items():
         other = Pod(metadata=msgspec.structs.replace(pod.metadata, **{name: value}), spec=pod.spec)
         assert differs(pod, other), name
     assert differs(pod, Pod(metadata=pod.metadata, spec=PodSpec(node_name="m")))
+
+
+def test_the_generation_counts_for_a_kind_whose_status_is_published() -> None:
+    assert differs(Subnet(metadata=Metadata(generation=1)), Subnet(metadata=Metadata(generation=2)))
 
 
 def test_a_status_counts_if_it_is_read_and_not_if_it_is_raw() -> None:
