@@ -29,6 +29,7 @@ from tests.functional.apiserver import ApiServer
 from tests.functional.controller.conftest import Cluster as ControlPlane
 from tests.functional.controller.conftest import prepared_server, until
 from tests.functional.kubevirt import crds
+from tests.functional.kubevirt.diagnostics import describe_failure
 from tests.functional.ovn_server import Ovn
 from tests.functional.probes import wait_for_revalidation
 from tests.functional.vpc.site import answers
@@ -184,6 +185,16 @@ class Cluster(ControlPlane):
             argv = [*entry, sys.executable, "-P", "-c", "from ovnloom.cli.main import main; main()", "agent", *words]
             node.processes["agent"] = subprocess.Popen(argv, stdin=subprocess.DEVNULL, stdout=log, stderr=log)  # noqa: ASYNC220
 
+    def resolve_neighbor(self, name: str, address: str) -> None:
+        """Puts *address* into the tunnel neighbor cache of the node *name*, as the traffic of Kubernetes does.
+
+        The userspace datapath drops a tunnel packet whose next hop is not there. It learns from ARP replies only, so the node has to ask.
+        """
+        space = f"{self.ovn.home.name}-{name}"
+        sh("ip", "-n", space, "neighbor", "flush", "dev", "br-phy")
+        assert answers(space, address)
+        assert address in self.nodes[name].appctl("tnl/neigh/show").split()
+
     async def _relay_api(self, space: str) -> None:
         """The API server listens on 127.0.0.1 only. This makes it that of the namespace *space*, too."""
         address = ("127.0.0.1", urlsplit(self.api.url).port or 0)
@@ -220,9 +231,13 @@ async def two_nodes(ovn: Ovn) -> AsyncIterator[Cluster]:
             await cluster.start_controller()
             for node in cluster.nodes.values():
                 await until((node.home / "net.d" / conflist.FILE).exists, what=f"the agent in {node.home} does not get ready")
-            for name, other in permutations(NODES):  # as the traffic of Kubernetes does, this tells the switch the other's MAC address
-                assert await asyncio.to_thread(answers, f"{ovn.home.name}-{name}", NODES[other])
-            yield cluster
+            for name, other in permutations(NODES):
+                await asyncio.to_thread(cluster.resolve_neighbor, name, NODES[other])
+            try:
+                yield cluster
+            except Exception as error:
+                error.add_note(await asyncio.to_thread(describe_failure, ovn, cluster.nodes))
+                raise
 
 
 def plain_pod(name: str, node: str) -> Manifest:
