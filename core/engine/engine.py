@@ -71,6 +71,14 @@ class Engine:
         self.publisher.hold_pods()
         self.publisher.mark_all()
 
+    def caches_restored(self) -> None:
+        """Starts again from the caches, which hold a restored etcd now. As at the start, recorded addresses come before new ones."""
+        lost = [key for key in self.ipam.ports_of if self.rendering.object(key) is None]
+        for key in lost:
+            self.rendering.withdraw(key)
+        self.address_claims.release_unclaimed(lambda key: False)
+        self.mark_all()
+
     def changed(self, kind: Kind[Object], key: Key, old: Object | None, new: Object | None) -> None:
         """An object was created (no *old*), deleted (no *new*) or changed."""
         self.standby.changed(kind, key, old, new)

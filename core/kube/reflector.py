@@ -24,7 +24,7 @@ from ovnloom.core.kube.cache import Cache
 from ovnloom.core.kube.client import ApiError, Client, WatchSilent
 from ovnloom.core.kube.reads import Reads
 from ovnloom.core.kube.resource import Key, Object, key_of
-from ovnloom.core.kube.wire import Event, Page, Unreadable, decode_event, decode_page
+from ovnloom.core.kube.wire import Event, Page, Unreadable, decode_event, decode_page, version_of
 
 T = TypeVar("T", bound=Object)
 
@@ -76,7 +76,8 @@ class Reflector(Generic[T]):
 
     *namespace* narrows it to one, *label_selector* to some objects. *watch_seconds* is how long the server is asked to keep a watch,
     ±20 %. A watch that brings nothing for *quiet_seconds* is opened again. *on_stale* is called with ``True`` when a list or
-    watch fails, and with ``False`` when a watch is open.
+    watch fails, and with ``False`` when a watch is open. *on_restored* is called before the cache takes a list which shows that etcd
+    was restored from a backup.
     """
 
     def __init__(
@@ -91,8 +92,9 @@ class Reflector(Generic[T]):
         quiet_seconds: float = 120.0,
         pause: Callable[[int], float] = lambda failures: backoff.delay(failures, first=0.5, most=30.0),
         on_stale: Callable[[bool], None] = lambda stale: None,
+        on_restored: Callable[[], None] = lambda: None,
     ) -> None:
-        self._on_stale = on_stale
+        self._on_stale, self._on_restored = on_stale, on_restored
         self._client, self._cache, self._kind = client, cache, cache.kind
         self._path = cache.kind.path(namespace or cache.kind.namespace)
         self._selection = {"fieldSelector": cache.kind.field_selector} if cache.kind.field_selector else {}
@@ -164,6 +166,8 @@ class Reflector(Generic[T]):
                     next_page = asyncio.create_task(self._ask(continue_token))
                     await asyncio.sleep(0)  # it is sent now: the server makes the next page while this one is taken in
                 self._log_unreadable(page.unreadable)
+                if page.version < known or (maybe_restored and self._goes_back(page)):
+                    self._on_restored()
                 stored = self._cache.merge(page.items, page.version, reset=page.version < known, maybe_restored=maybe_restored)
                 listed.update(stored, (one.key for one in page.unreadable))
                 if not continue_token:
@@ -186,6 +190,18 @@ class Reflector(Generic[T]):
         if self._older_lists < MAX_OLDER_LISTS:  # a server that lags behind catches up; a restored etcd does not
             raise ApiError(0, STALE, f"a list at {version}, although {known} is known")
         self._log.warning("list.rewound", version=version, known=known)
+
+    def _goes_back(self, page: Page[T]) -> bool:
+        """Returns whether *page* has an object that the cache saw deleted or changed. Only a restored etcd brings that back."""
+        if page.version < self._cache.newest:  # events or answers to writes have overtaken the list
+            return False
+        for obj in page.items:
+            cached = self._cache.by_key(key_of(self._kind, obj))
+            if cached is None and version_of(obj) <= self._cache.resource_version:
+                return True
+            if cached is not None and version_of(obj) < version_of(cached):
+                return True
+        return False
 
     async def _ask(self, continue_token: str, limit: int = 0) -> Page[T]:
         params = {**self._selection, "limit": str(limit or self._page), **({"continue": continue_token} if continue_token else {})}

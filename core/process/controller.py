@@ -46,6 +46,7 @@ from ovnloom.core.plugin_host.plugins import PluginSet
 from ovnloom.core.process import admission, health, process_metrics
 from ovnloom.core.process.admission import Listener
 from ovnloom.core.process.approvals import Approvals
+from ovnloom.core.process.etcd_restore import EtcdRestore
 from ovnloom.core.process.metrics import ControllerMetrics, KubeOvnNames
 from ovnloom.core.process.plugin_metrics import PluginMetrics
 from ovnloom.core.process.publishing import Publishing
@@ -90,7 +91,8 @@ class Controller:
         process_metrics.observe(self.client)
         self.caches: dict[str, Cache[Object]] = {kind.resource: Cache(kind, self._changed) for kind in self.kinds}
         self.engine = self._new_engine(plugins)
-        self.reflectors = {name: Reflector(self.client, cache) for name, cache in self.caches.items()}
+        self._restore = EtcdRestore(self.caches.keys(), lambda resource: self.rereading.list(resource), self._caches_restored)
+        self.reflectors = {name: Reflector(self.client, cache, on_restored=self._restore.notice) for name, cache in self.caches.items()}
         identity = options.identity or os.environ.get("POD_NAME") or socket.gethostname()
         self.leader = LeaderThread(
             self.client,
@@ -150,8 +152,8 @@ class Controller:
             )
             session.on_change(self._row_changed)
             session.on_reload(self._replica_reloaded)
-            for reflector in self.reflectors.values():
-                task = asyncio.create_task(reflector.run())
+            for job in (*(reflector.run() for reflector in self.reflectors.values()), self._restore.run()):
+                task = asyncio.create_task(job)
                 task.add_done_callback(_end_process_on_bug)
                 stack.callback(task.cancel)
             await asyncio.gather(session.start(), *(reflector.synced() for reflector in self.reflectors.values()))
@@ -246,6 +248,7 @@ class Controller:
             self._reconciling = True
             self.kube_ovn_metrics.waits.observe(clock() - self._woken_at)
             while self.engine.busy:
+                await self._restore.wait_for_caches()
                 started_at = clock()
                 batch = self.engine.step(self.session.replica, now=started_at)
                 self._refresh_stale_caches(batch)
@@ -338,6 +341,11 @@ class Controller:
     def _replica_reloaded(self) -> None:
         if self._leading:
             self.engine.mark_all()
+            self._wake()
+
+    def _caches_restored(self) -> None:
+        if self._leading:
+            self.engine.caches_restored()
             self._wake()
 
     def _wake(self) -> None:

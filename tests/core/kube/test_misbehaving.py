@@ -198,6 +198,41 @@ async def test_a_store_that_was_restored_is_found_out(grown_to: int, away: int) 
             await until(lambda: {key.name for key in cache} == {"restored", "new"})
 
 
+@pytest.mark.parametrize(
+    ("versions", "list_version", "is_restored"),
+    [
+        ({"a": 400}, 600, False),
+        ({"a": 550, "new": 560}, 600, False),
+        ({}, 600, False),
+        ({"a": 300}, 600, True),
+        ({"a": 400, "deleted": 450}, 600, True),
+        ({"a": 400}, 450, True),
+    ],
+    ids=["unchanged", "changed and created", "deleted", "an older version", "a deleted object is back", "an older list"],
+)
+async def test_a_restore_is_told_from_an_outage(versions: dict[str, int], list_version: int, is_restored: bool) -> None:
+    def listed(by_name: dict[str, int], version: int) -> web.Response:
+        items = [{"metadata": {"name": name, "namespace": "default", "resourceVersion": str(at)}} for name, at in by_name.items()]
+        return web.json_response({"metadata": {"resourceVersion": str(version)}, "items": items})
+
+    async def handler(request: web.Request) -> web.StreamResponse:
+        if "watch" not in request.query:
+            return listed(versions, list_version) if client.requests[WATCH] else listed({"a": 400}, 500)
+        if client.requests[WATCH] == 1:
+            return web.Response(status=503)
+        response = await stream(request)
+        await asyncio.sleep(3600)
+        return response
+
+    cache: Cache[Pod] = Cache(PODS)
+    noticed_at: list[int] = []
+    async with serving(handler) as client:
+        reflector = Reflector(client, cache, pause=lambda failures: 0.0, on_restored=lambda: noticed_at.append(cache.resource_version))
+        async with running(reflector):
+            await until(lambda: cache.resource_version == list_version)
+    assert noticed_at == ([500] if is_restored else [])
+
+
 async def test_a_watch_that_broke_costs_one_small_list_at_most() -> None:
     async def handler(request: web.Request) -> web.StreamResponse:
         if "watch" not in request.query:
