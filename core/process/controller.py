@@ -152,7 +152,9 @@ class Controller:
             )
             session.on_change(self._row_changed)
             session.on_reload(self._replica_reloaded)
-            for job in (*(reflector.run() for reflector in self.reflectors.values()), self._restore.run()):
+            jobs = [reflector.run() for reflector in self.reflectors.values()]
+            jobs.append(self._restore.run())
+            for job in jobs:
                 task = asyncio.create_task(job)
                 task.add_done_callback(_end_process_on_bug)
                 stack.callback(task.cancel)
