@@ -196,16 +196,16 @@ def manifests(plan: Plan) -> str:
 
 
 def check_pods(plan: Plan) -> None:
-    """Every test pod reaches every other at each of its addresses. Raises ``CommandFailed`` with the pair that does not."""
+    """Every test pod reaches every other at each of its addresses. Raises ``CommandFailed`` with all pairs that do not."""
     listing = json.loads(kubectl(plan, "get", "pods", "-l", "app=a", "-o", "json"))
     addresses = {pod["metadata"]["name"]: [entry["ip"] for entry in pod["status"].get("podIPs", ())] for pod in listing["items"]}
     if waiting := [name for node in plan.nodes if not addresses.get(name := f"a{number_of(node)}")]:
         raise CommandFailed(["pods", "talk"], 1, f"{waiting[0]} has no address")
     calls = [(source, address) for source, target in pairs(addresses, addresses) if source != target for address in addresses[target]]
     with ThreadPoolExecutor(6) as pool:
-        for answer in pool.map(lambda call: connect(plan, *call), calls):
-            if answer:
-                raise CommandFailed(["pods", "talk"], 1, answer)
+        answers = list(pool.map(lambda call: connect(plan, *call), calls))
+    if failures := [answer for answer in answers if answer]:
+        raise CommandFailed(["pods", "talk"], 1, "\n".join([troubles(plan), *failures]))
 
 
 def connect(plan: Plan, pod: str, address: str) -> str:
