@@ -149,6 +149,7 @@ class Reflector(Generic[T]):
         self._running_refresh, self._next_refresh = self._next_refresh, None
         known, listed, continue_token, maybe_restored = self._cache.newest, set[Key](), "", self._etcd_check.maybe_restored
         began = time.monotonic()
+        held_back: list[T] = []
         next_page = asyncio.create_task(self._ask(continue_token))
         try:
             while True:
@@ -157,7 +158,7 @@ class Reflector(Generic[T]):
                 except ApiError as error:
                     if not (continue_token and error.gone):
                         raise
-                    listed, continue_token = set(), ""  # the snapshot that the pages are of was compacted away
+                    listed, held_back, continue_token = set(), [], ""  # the snapshot that the pages are of was compacted away
                     next_page = asyncio.create_task(self._ask(continue_token))
                     continue
                 if not continue_token:
@@ -168,7 +169,8 @@ class Reflector(Generic[T]):
                 self._log_unreadable(page.unreadable)
                 if page.version < known or (maybe_restored and self._goes_back(page)):
                     self._on_restored()
-                stored = self._cache.merge(page.items, page.version, reset=page.version < known, maybe_restored=maybe_restored)
+                objects = self._hold_back_changes(page, held_back) if maybe_restored and known else page.items
+                stored = self._cache.merge(objects, page.version, reset=page.version < known, maybe_restored=maybe_restored)
                 listed.update(stored, (one.key for one in page.unreadable))
                 if not continue_token:
                     break
@@ -193,15 +195,26 @@ class Reflector(Generic[T]):
 
     def _goes_back(self, page: Page[T]) -> bool:
         """Returns whether *page* has an object that the cache saw deleted or changed. Only a restored etcd brings that back."""
-        if page.version < self._cache.newest:  # events or answers to writes have overtaken the list
-            return False
         for obj in page.items:
             cached = self._cache.by_key(key_of(self._kind, obj))
-            if cached is None and version_of(obj) <= self._cache.resource_version:
+            if cached is None and version_of(obj) <= self._cache.resource_version <= page.version:
                 return True
-            if cached is not None and version_of(obj) < version_of(cached):
+            if cached is not None and version_of(obj) < version_of(cached) <= page.version:  # a higher one was written after the list
                 return True
         return False
+
+    def _hold_back_changes(self, page: Page[T], held_back: list[T]) -> list[T]:
+        """Returns the objects to store now. Changed ones wait in *held_back* for the last page, since any page may show a restore."""
+        if not page.continue_token:
+            return [*held_back, *page.items]
+        unchanged = []
+        for obj in page.items:
+            cached = self._cache.by_key(key_of(self._kind, obj))
+            if cached is not None and version_of(cached) == version_of(obj):
+                unchanged.append(obj)
+            else:
+                held_back.append(obj)
+        return unchanged
 
     async def _ask(self, continue_token: str, limit: int = 0) -> Page[T]:
         params = {**self._selection, "limit": str(limit or self._page), **({"continue": continue_token} if continue_token else {})}

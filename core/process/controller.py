@@ -345,10 +345,17 @@ class Controller:
             self.engine.mark_all()
             self._wake()
 
-    def _caches_restored(self) -> None:
-        if self._leading:
-            self.engine.caches_restored()
-            self._wake()
+    def _caches_restored(self, not_listed: list[str]) -> None:
+        if not self._leading:
+            return
+        self.engine.caches_restored()
+        self._wake()
+        if not_listed and self.leader.lease:
+            message = (
+                f"etcd was restored, and the API server did not list {', '.join(not_listed)} in time. Reconciliation resumes with "
+                "their state before the restore. Check the API server and the controller's permissions"
+            )
+            self.events.warn(LEASES, self.leader.lease, "RelistFailed", message)
 
     def _wake(self) -> None:
         if self._leading and not self._work.is_set():

@@ -16,13 +16,16 @@ MAX_PAUSE = 120.0  # seconds: a kind that cannot be listed must not stop the oth
 
 
 class EtcdRestore:
-    """*relist* returns when a kind of *resources* was listed again. *on_relisted* is called before reconciliation resumes."""
+    """*relist* returns when a kind of *resources* was listed again.
+
+    *on_relisted* is called before reconciliation resumes, with the kinds that could not be listed in time.
+    """
 
     def __init__(
         self,
         resources: Collection[str],
         relist: Callable[[str], Awaitable[None]],
-        on_relisted: Callable[[], None],
+        on_relisted: Callable[[list[str]], None],
         max_pause: float = MAX_PAUSE,
     ) -> None:
         self._resources, self._relist, self._on_relisted, self._max_pause = resources, relist, on_relisted, max_pause
@@ -44,12 +47,12 @@ class EtcdRestore:
         while True:
             await self._noticed.wait()
             log.warning("etcd.restored")
-            await self._relist_all()
-            self._on_relisted()
+            not_listed = await self._relist_all()
+            self._on_relisted(not_listed)
             self._consistent.set()
 
-    async def _relist_all(self) -> None:
-        """Lists all kinds until a round shows no further restore, or the time is up."""
+    async def _relist_all(self) -> list[str]:
+        """Lists all kinds until a round shows no further restore, or the time is up. Returns those that are still missing."""
         pending = set[str]()
 
         async def relist(resource: str) -> None:
@@ -67,3 +70,4 @@ class EtcdRestore:
             log.error("etcd.not_relisted", kinds=sorted(pending))
         else:
             log.info("etcd.relisted")
+        return sorted(pending)

@@ -29,19 +29,19 @@ async def test_a_restore_during_the_lists_repeats_them() -> None:
         if steps == list(RESOURCES):
             restore.notice()
 
-    restore = EtcdRestore(RESOURCES, relist, lambda: steps.append("resume"))
+    restore = EtcdRestore(RESOURCES, relist, lambda not_listed: steps.extend([*not_listed, "resume"]))
     await pause(restore)
     assert steps == [*RESOURCES, *RESOURCES, "resume"]
 
 
 async def test_a_kind_that_cannot_be_listed_is_named_and_stops_nothing_else() -> None:
-    steps: list[str] = []
+    reported: list[list[str]] = []
 
     async def relist(resource: str) -> None:
         if resource == "ips":
             await asyncio.Event().wait()
 
     with capture_logs() as logs:
-        await pause(EtcdRestore(RESOURCES, relist, lambda: steps.append("resume"), max_pause=0.05))
-    assert steps == ["resume"]
+        await pause(EtcdRestore(RESOURCES, relist, reported.append, max_pause=0.05))
+    assert reported == [["ips"]]
     assert [entry["kinds"] for entry in logs if entry["event"] == "etcd.not_relisted"] == [["ips"]]

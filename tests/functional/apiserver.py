@@ -44,6 +44,8 @@ UNUSED_GROUPS = (
     *(f"{name}.k8s.io/v1" for name in ("flowcontrol.apiserver", "node", "resource", "storage")),
 )
 UNUSED_ADMISSION = ("ServiceAccount", "DefaultStorageClass", "PersistentVolumeClaimResize", "RuntimeClass")
+SPARE_KEY = base64.b64encode(b"x").decode()  # of etcd, outside the API server's prefix
+REVISION_BUMP = 100
 GO_ENVIRONMENT = {"GOGC": GOGC, "GOMAXPROCS": "1"}  # further threads would spend their time looking for work
 
 
@@ -274,18 +276,28 @@ class ApiServer:
         self.start("etcd")
         self.start("kube-apiserver")
 
-    def restore(self) -> None:
-        """Gives etcd back what it held at the last ``back_up``; its revisions go on from there."""
+    def restore(self, *, bump_revision: bool = False) -> None:
+        """Gives etcd back what it held at the last ``back_up``; its revisions go on from there.
+
+        With *bump_revision* they go on above the present one, as after ``etcdutl snapshot restore --bump-revision --mark-compacted``.
+        """
+        lost_revision = self._revision()
         self._end()
         shutil.rmtree(self.home / "etcd")
         shutil.copytree(self.home / "backup", self.home / "etcd")
         self.start("etcd")
+        if bump_revision:
+            while self._revision() < lost_revision + REVISION_BUMP:
+                self.etcd("kv/put", {"key": SPARE_KEY})
+            self.compact()
         self.start("kube-apiserver")
+
+    def _revision(self) -> int:
+        return int(self.etcd("kv/range", {"key": SPARE_KEY})["header"]["revision"])
 
     def compact(self) -> None:
         """Makes etcd forget all history."""
-        here = self.etcd("kv/range", {"key": base64.b64encode(b"x").decode()})["header"]["revision"]
-        self.etcd("kv/compaction", {"revision": here, "physical": True})
+        self.etcd("kv/compaction", {"revision": self._revision(), "physical": True})
 
     def namespace(self, name: str) -> str:
         self.request("POST", "/api/v1/namespaces", {"metadata": {"name": name}})

@@ -233,6 +233,37 @@ async def test_a_restore_is_told_from_an_outage(versions: dict[str, int], list_v
     assert noticed_at == ([500] if is_restored else [])
 
 
+async def test_a_restore_on_a_later_page_is_noticed_before_any_change() -> None:
+    def pod(name: str, version: int) -> dict[str, object]:
+        return {"metadata": {"name": name, "namespace": "default", "resourceVersion": str(version)}}
+
+    async def handler(request: web.Request) -> web.StreamResponse:
+        if "watch" in request.query:
+            if client.requests[WATCH] == 1:
+                return web.Response(status=503)
+            response = await stream(request)
+            await asyncio.sleep(3600)
+            return response
+        if not client.requests[WATCH]:
+            return web.json_response({"metadata": {"resourceVersion": "500"}, "items": [pod("a", 400), pod("z", 410)]})
+        if "continue" not in request.query:
+            return web.json_response({"metadata": {"resourceVersion": "600", "continue": "z"}, "items": [pod("a", 400), pod("new", 590)]})
+        cache.newest = 610  # the answer to a write has overtaken the list
+        return web.json_response({"metadata": {"resourceVersion": "600"}, "items": [pod("z", 300)]})
+
+    def cached() -> set[str]:
+        return {key.name for key in cache}
+
+    cache: Cache[Pod] = Cache(PODS)
+    noticed_with: list[set[str]] = []
+    async with serving(handler) as client:
+        reflector = Reflector(client, cache, pause=lambda failures: 0.0, on_restored=lambda: noticed_with.append(cached()))
+        async with running(reflector):
+            await until(lambda: cache.resource_version == 600)
+    assert noticed_with == [{"a", "z"}]
+    assert cached() == {"a", "new", "z"}
+
+
 async def test_a_watch_that_broke_costs_one_small_list_at_most() -> None:
     async def handler(request: web.Request) -> web.StreamResponse:
         if "watch" not in request.query:

@@ -4,12 +4,13 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Iterator
-from typing import Any
+from typing import Any, NamedTuple
 
 import pytest
 
 from ovnloom.core.kube.kinds import IPS, PODS
 from ovnloom.core.kube.reflector import Reflector
+from ovnloom.core.process.controller import Controller
 from ovnloom.sdk.names import IP_ADDRESS, LOGICAL_SWITCH, MAC_ADDRESS
 from tests.functional.apiserver import ApiServer
 from tests.functional.controller.conftest import Cluster, at_rest, prepared_server, until
@@ -20,6 +21,13 @@ pytestmark = [pytest.mark.ovn, pytest.mark.kube, pytest.mark.on_demand]
 SUBNET = {"apiVersion": "kubeovn.io/v1", "kind": "Subnet", "metadata": {"name": "small"}, "spec": {"cidrBlock": "10.40.0.0/29"}}
 CAPACITY = 5
 HEAD_START = 2.0  # seconds in which the controller could act on one new cache and one old one
+SHORT_PAUSE = 15.0  # seconds: enough to list all other kinds
+
+
+class Backup(NamedTuple):
+    pods: list[str]
+    addresses: dict[str, tuple[str, str]]
+    ips: dict[str, str]
 
 
 @pytest.fixture
@@ -59,21 +67,38 @@ def hold_lists(reflector: Reflector[Any], monkeypatch: pytest.MonkeyPatch) -> as
     return released
 
 
+async def back_up_and_replace_pods(cluster: Cluster) -> Backup:
+    """Backs up a full Subnet, and replaces its Pods by fewer. These are lost in a restore, and two addresses are free until then."""
+    cluster.make("/apis/kubeovn.io/v1/subnets", SUBNET)
+    pods = await routed_pods(cluster, CAPACITY)
+    backup = Backup(pods, addresses(cluster, pods), ip_objects(cluster))
+    await asyncio.to_thread(cluster.api.back_up)
+
+    for pod in pods:
+        cluster.api.request("DELETE", f"{pod}?gracePeriodSeconds=0")
+    await until(lambda: not ip_objects(cluster))
+    await routed_pods(cluster, CAPACITY - 2)
+    return backup
+
+
+async def check_restored(cluster: Cluster, controller: Controller, backup: Backup, latecomer: str) -> None:
+    """Checks that the Pods of *backup* have their addresses, and that *latecomer* has to wait for a free one."""
+    await until(lambda: cluster.ports() == backup.ips.keys() and at_rest(controller), what="the ports are not those of the backup")
+    assert addresses(cluster, backup.pods) == backup.addresses
+    assert ip_objects(cluster) == backup.ips
+    assert not cluster.routed(latecomer)
+
+    cluster.api.request("DELETE", f"{backup.pods[0]}?gracePeriodSeconds=0")
+    await until(lambda: cluster.routed(latecomer), what="the freed address goes to nobody")
+
+
 @pytest.mark.parametrize(("first", "second"), [(PODS.resource, IPS.resource), (IPS.resource, PODS.resource)])
 async def test_pods_of_the_backup_keep_their_addresses(
     own_server: ApiServer, nb: Ovn, monkeypatch: pytest.MonkeyPatch, first: str, second: str
 ) -> None:
     cluster = Cluster(own_server, nb)
-    cluster.make("/apis/kubeovn.io/v1/subnets", SUBNET)
     async with cluster.controller() as controller:
-        in_backup = await routed_pods(cluster, CAPACITY)
-        addresses_before, ips_before = addresses(cluster, in_backup), ip_objects(cluster)
-        await asyncio.to_thread(own_server.back_up)
-
-        for pod in in_backup:
-            own_server.request("DELETE", f"{pod}?gracePeriodSeconds=0")
-        await until(lambda: not ip_objects(cluster))
-        await routed_pods(cluster, CAPACITY - 2)  # these are lost in the restore, and two addresses are free until then
+        backup = await back_up_and_replace_pods(cluster)
 
         released = {resource: hold_lists(controller.reflectors[resource], monkeypatch) for resource in (first, second)}
         await asyncio.to_thread(own_server.restore)
@@ -85,10 +110,44 @@ async def test_pods_of_the_backup_keep_their_addresses(
         await asyncio.sleep(HEAD_START)
         released[second].set()
 
-        await until(lambda: cluster.ports() == ips_before.keys() and at_rest(controller), what="the ports are not those of the backup")
-        assert addresses(cluster, in_backup) == addresses_before
-        assert ip_objects(cluster) == ips_before
-        assert not cluster.routed(latecomer)
+        await check_restored(cluster, controller, backup, latecomer)
 
-        own_server.request("DELETE", f"{in_backup[0]}?gracePeriodSeconds=0")
-        await until(lambda: cluster.routed(latecomer), what="the freed address goes to nobody")
+
+async def test_a_bumped_revision_and_a_list_in_pages(own_server: ApiServer, nb: Ovn, monkeypatch: pytest.MonkeyPatch) -> None:
+    """The first page has a new Pod, and no sign of the restore."""
+    cluster = Cluster(own_server, nb)
+    async with cluster.controller() as controller:
+        backup = await back_up_and_replace_pods(cluster)
+
+        pods = controller.reflectors[PODS.resource]
+        ask = pods._ask
+
+        async def ask_for_one(continue_token: str, limit: int = 0) -> Any:
+            await asyncio.sleep(HEAD_START if continue_token else 0)
+            return await ask(continue_token, limit=1)
+
+        monkeypatch.setattr(pods, "_ask", ask_for_one)
+        pods_released, ips_released = hold_lists(pods, monkeypatch), hold_lists(controller.reflectors[IPS.resource], monkeypatch)
+        await asyncio.to_thread(own_server.restore, bump_revision=True)
+        metadata = {"name": "first-in-the-list", "annotations": {LOGICAL_SWITCH: "small"}}
+        spec = {"nodeName": "n1", "containers": [{"name": "c", "image": "i"}]}
+        cluster.make(PODS.path("default"), {"metadata": metadata, "spec": spec})
+        await until(lambda: controller._leading)
+        pods_released.set()
+        await until(lambda: len(controller.caches[PODS.resource]) > CAPACITY)
+        ips_released.set()
+
+        await check_restored(cluster, controller, backup, f"{PODS.path('default')}/{metadata['name']}")
+
+
+async def test_a_kind_that_cannot_be_listed_is_named_in_an_event(own_server: ApiServer, nb: Ovn, monkeypatch: pytest.MonkeyPatch) -> None:
+    cluster = Cluster(own_server, nb)
+    async with cluster.controller() as controller:
+        monkeypatch.setattr(controller._restore, "_max_pause", SHORT_PAUSE)
+        released = hold_lists(controller.reflectors[IPS.resource], monkeypatch)
+        controller._restore.notice()
+
+        [event] = await until(lambda: cluster.events("RelistFailed"))
+        assert event["involvedObject"]["kind"] == "Lease"
+        assert f"did not list {IPS.resource} in time" in event["message"]
+        released.set()
