@@ -41,6 +41,8 @@ PODS_CPU_WEIGHT = "/sys/fs/cgroup/kubepods.slice/cpu.weight"
 WITHOUT_READY = ("Namespace", "NetworkAttachmentDefinition", "Vlan", "Service")
 # Linux's defaults, in seconds. IPv6 also forgets a path MTU together with the neighbour entry of its gateway.
 PATH_MTU_LIFETIMES = {"net/ipv[46]/route/mtu_expires": 600, "net/ipv6/neigh/*/gc_stale_time": 60}
+# The router redirects a VLAN's hosts to the gateways of routed addresses. That cuts the lifetime of a path MTU to five minutes.
+ACCEPT_REDIRECTS = "net/ipv[46]/conf/*/accept_redirects"
 UNUSED = 250  # the number of an address that nothing on a VLAN has
 Item = TypeVar("Item")
 
@@ -283,7 +285,10 @@ class Site:
 
     def _keep_path_mtus(self, undo: ExitStack) -> None:
         """Makes path MTUs outlast the tests. When one expires, its rediscovery costs a datagram, on any network."""
-        hosts = [*map(self.node, self.network.nodes), *map(self.host, self.vlans), self.routed_host]
+        vlan_hosts = [self.host(vlan) for vlan in self.vlans]
+        undo.callback(self.probes.set_sysctls, vlan_hosts, {ACCEPT_REDIRECTS: 1})
+        self.probes.set_sysctls(vlan_hosts, {ACCEPT_REDIRECTS: 0})
+        hosts = [*map(self.node, self.network.nodes), *vlan_hosts, self.routed_host]
         undo.callback(self.probes.set_sysctls, hosts, PATH_MTU_LIFETIMES)
         manifests = self.cluster.all("pod", NAMESPACE)
         manifests += [pod for pod in self.cluster.all("pod", SYSTEM) if CONFIGURED_BY in pod["metadata"].get("annotations", {})]  # gateways
