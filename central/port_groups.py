@@ -1,7 +1,8 @@
 """Repairs the port groups that ovn-northd 26.03.0 and 26.03.1 lose.
 
 If a group is deleted and created again within one run of northd, as when a NetworkPolicy is replaced, northd deletes its southbound rows.
-The group's ACLs then match no port. So when both have happened to a group, northd is asked to recompute.
+The group's ACLs then match no port. So when both have happened to a group, northd is asked to recompute. It is also asked
+after each time in which a database was not watched.
 """
 
 from __future__ import annotations
@@ -47,7 +48,7 @@ async def _recompute(northd: Path, is_due: asyncio.Event) -> None:
             is_due.set()
             await asyncio.sleep(RETRY)
         else:
-            log.info("northd.recomputed", reason="a port group was deleted and created again")
+            log.info("northd.recomputed", reason="a port group may have been deleted and created again")
 
 
 class _Recent:
@@ -76,6 +77,8 @@ class _Watch:
     def __init__(self) -> None:
         self.is_suspect = asyncio.Event()
         self._is_affected = False
+        self._is_watching = False
+        self._connected = {"northbound": False, "southbound": False}
         self._northbound: Rows = {}
         self._southbound: Rows = {}
         self._deleted = _Recent()
@@ -87,6 +90,7 @@ class _Watch:
         for row in tables["NB_Global"].values():
             version = row["options"].get("northd_internal_version", "").partition("-")[0]
             self._is_affected = version in LOSE_PORT_GROUPS
+        self._set_connected("northbound", bool(tables["NB_Global"]))
         if not tables["NB_Global"] or not self._is_affected:
             return
         self._deleted.add(_names_only_in(before, self._northbound))
@@ -97,11 +101,20 @@ class _Watch:
 
     async def southbound_changed(self, tables: Tables) -> None:
         before, self._southbound = self._southbound, dict(tables["Port_Group"])
+        self._set_connected("southbound", bool(tables["SB_Global"]))
         if not tables["SB_Global"] or not self._is_affected:
             return
         groups = {name.partition("_")[2] for name in _names_only_in(before, self._southbound)}  # DATAPATH_GROUP
         self._deleted_by_northd.add(groups)
         if self._created_again.among(groups):
+            self.is_suspect.set()
+
+    def _set_connected(self, database: str, is_connected: bool) -> None:
+        """Asks for a recompute when watching begins or resumes: a group may have been lost before."""
+        self._connected[database] = is_connected
+        was_watching = self._is_watching
+        self._is_watching = self._is_affected and all(self._connected.values())
+        if self._is_watching and not was_watching:
             self.is_suspect.set()
 
 

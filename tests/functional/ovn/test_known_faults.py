@@ -101,24 +101,25 @@ async def test_northd_survives_when_one_datapath_goes_and_another_comes(ovn: Ovn
 
 
 async def test_a_port_group_that_is_deleted_and_created_again_keeps_its_ports(ovn: Ovn) -> None:
+    """The first time, nothing watches the databases yet."""
     ovn.northd()
     ovn.nbctl("--wait=sb", "ls-add", "pods", "--", "lsp-add", "pods", "web", "--", "pg-add", "policy", "web")
 
-    def members() -> str:
-        return ovn.sbctl("--bare", "--columns=ports", "list", "Port_Group").strip()
+    def replace_group() -> None:
+        with in_one_run_of_northd(ovn):
+            ovn.nbctl("pg-del", "policy")
+            ovn.nbctl("pg-add", "policy", "web")
 
-    def is_watched() -> bool:
-        monitors = [ovn.appctl(name, "memory/show") for name in ("nb", "sb")]
-        return all("monitors:4" in shown or "monitors:3" in shown for shown in monitors)
+    def has_its_port() -> bool:
+        return ovn.sbctl("--bare", "--columns=ports", "list", "Port_Group").strip() == "web"
 
+    replace_group()
     repairs = asyncio.create_task(port_groups.keep(ovn.socket("nb"), ovn.socket("sb"), ovn.home / "northd.ctl"))
     try:
-        await asyncio.to_thread(wait, is_watched, "both monitors")
+        await asyncio.to_thread(wait, has_its_port, "the port group that was lost unwatched")
         for _ in range(2):
-            with in_one_run_of_northd(ovn):
-                ovn.nbctl("pg-del", "policy")
-                ovn.nbctl("pg-add", "policy", "web")
-            await asyncio.to_thread(wait, lambda: members() == "web", "the southbound port group")
+            await asyncio.to_thread(replace_group)
+            await asyncio.to_thread(wait, has_its_port, "the southbound port group")
     finally:
         repairs.cancel()
 
