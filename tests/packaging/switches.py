@@ -173,7 +173,8 @@ class Masters:
         return [Path(self.box.path(f"/tmp/run-{address}/ovn{database}_db.caught-up")) for database in ("nb", "sb")]
 
     def wait_ready(self, address: str) -> None:
-        wait_for(lambda: all(marker.exists() for marker in self.markers(address)))
+        """Allows for the start of all members, since they may share one emulated processor."""
+        wait_for(lambda: all(marker.exists() for marker in self.markers(address)), PATIENCE * len(self.addresses))
 
     def replace_all(self, *, earlier: bool) -> None:
         """As their Deployment does."""
