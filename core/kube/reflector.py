@@ -47,16 +47,19 @@ class EtcdCheck:
 
     def __init__(self, client: Client) -> None:
         self._client = client
+        self.settled = asyncio.Event()  # set while no check is pending
         self.confirm()
 
     def confirm(self) -> None:
         """It is the etcd that the cache knows."""
         self.doubtful, self._was_down, self._outages = False, False, self._client.outages
         self._broken_since = 0.0  # of time.monotonic()
+        self.settled.set()
 
     def watch_broke(self, error: ApiError | None = None) -> None:
         self._broken_since = self._broken_since or time.monotonic()
         self.doubtful = True
+        self.settled.clear()
         self._was_down = self._was_down or (error is not None and error.server_down)
 
     @property
@@ -76,8 +79,8 @@ class Reflector(Generic[T]):
 
     *namespace* narrows it to one, *label_selector* to some objects. *watch_seconds* is how long the server is asked to keep a watch,
     ±20 %. A watch that brings nothing for *quiet_seconds* is opened again. *on_stale* is called with ``True`` when a list or
-    watch fails, and with ``False`` when a watch is open. *on_restored* is called before the cache takes a list which shows that etcd
-    was restored from a backup.
+    watch fails, and with ``False`` when a watch is open. *on_outage* is called before the cache takes a list that follows an outage of
+    the API server, and *on_restored* before it takes a page which shows that etcd was restored from a backup.
     """
 
     def __init__(
@@ -92,19 +95,20 @@ class Reflector(Generic[T]):
         quiet_seconds: float = 120.0,
         pause: Callable[[int], float] = lambda failures: backoff.delay(failures, first=0.5, most=30.0),
         on_stale: Callable[[bool], None] = lambda stale: None,
+        on_outage: Callable[[], None] = lambda: None,
         on_restored: Callable[[], None] = lambda: None,
     ) -> None:
-        self._on_stale, self._on_restored = on_stale, on_restored
+        self._on_stale, self._on_outage, self._on_restored = on_stale, on_outage, on_restored
         self._client, self._cache, self._kind = client, cache, cache.kind
         self._path = cache.kind.path(namespace or cache.kind.namespace)
         self._selection = {"fieldSelector": cache.kind.field_selector} if cache.kind.field_selector else {}
         self._selection |= {"labelSelector": label_selector} if label_selector else {}
         self._page, self._watch_seconds, self._quiet_seconds, self._pause = page, watch_seconds, quiet_seconds, pause
         self._synced, self._answered = asyncio.Event(), asyncio.Event()
-        self._listed = asyncio.Event()
+        self._retry_now = asyncio.Event()
         self._running_refresh: asyncio.Task[None] | None = None
         self._next_refresh: asyncio.Task[None] | None = None
-        self._logged_absent = False
+        self._is_absent = False
         self._older_lists = 0  # lists in a row that were older than what is known
         self._etcd_check = EtcdCheck(client)
         self._reads = Reads(cache.kind.resource)
@@ -133,6 +137,16 @@ class Reflector(Generic[T]):
         """Returns once the cache has a complete list, or the API server says that it does not serve the kind, or not to us."""
         await self._answered.wait()
 
+    @property
+    def is_behind(self) -> bool:
+        """Whether the API server had an outage, and the cache was not listed since."""
+        return self._etcd_check.maybe_restored and not self._etcd_check.settled.is_set()
+
+    async def catch_up(self) -> None:
+        """Returns once the cache no longer ``is_behind``. Cuts the pause before the next retry short."""
+        self._retry_now.set()
+        await self._etcd_check.settled.wait()
+
     async def refresh(self) -> None:
         """Lists everything again, so that the cache is at least as new as this call. Raises ``ApiError``.
 
@@ -149,7 +163,6 @@ class Reflector(Generic[T]):
         self._running_refresh, self._next_refresh = self._next_refresh, None
         known, listed, continue_token, maybe_restored = self._cache.newest, set[Key](), "", self._etcd_check.maybe_restored
         began = time.monotonic()
-        held_back: list[T] = []
         next_page = asyncio.create_task(self._ask(continue_token))
         try:
             while True:
@@ -158,7 +171,7 @@ class Reflector(Generic[T]):
                 except ApiError as error:
                     if not (continue_token and error.gone):
                         raise
-                    listed, held_back, continue_token = set(), [], ""  # the snapshot that the pages are of was compacted away
+                    listed, continue_token = set(), ""  # the snapshot that the pages are of was compacted away
                     next_page = asyncio.create_task(self._ask(continue_token))
                     continue
                 if not continue_token:
@@ -167,10 +180,11 @@ class Reflector(Generic[T]):
                     next_page = asyncio.create_task(self._ask(continue_token))
                     await asyncio.sleep(0)  # it is sent now: the server makes the next page while this one is taken in
                 self._log_unreadable(page.unreadable)
+                if maybe_restored and known:
+                    self._on_outage()
                 if page.version < known or (maybe_restored and self._goes_back(page)):
                     self._on_restored()
-                objects = self._hold_back_changes(page, held_back) if maybe_restored and known else page.items
-                stored = self._cache.merge(objects, page.version, reset=page.version < known, maybe_restored=maybe_restored)
+                stored = self._cache.merge(page.items, page.version, reset=page.version < known, maybe_restored=maybe_restored)
                 listed.update(stored, (one.key for one in page.unreadable))
                 if not continue_token:
                     break
@@ -180,7 +194,8 @@ class Reflector(Generic[T]):
         self._cache.finish_list(listed, page.version, reset=page.version < known)
         self._reads.list_ended(time.monotonic() - began, len(listed))
         self._reads.version = page.version
-        self._listed.set()
+        if self._is_absent:
+            self._retry_now.set()
         self._synced.set()
         self._answered.set()  # after _synced, so that its waiters wake first
 
@@ -203,19 +218,6 @@ class Reflector(Generic[T]):
                 return True
         return False
 
-    def _hold_back_changes(self, page: Page[T], held_back: list[T]) -> list[T]:
-        """Returns the objects to store now. Changed ones wait in *held_back* for the last page, since any page may show a restore."""
-        if not page.continue_token:
-            return [*held_back, *page.items]
-        unchanged = []
-        for obj in page.items:
-            cached = self._cache.by_key(key_of(self._kind, obj))
-            if cached is not None and version_of(cached) == version_of(obj):
-                unchanged.append(obj)
-            else:
-                held_back.append(obj)
-        return unchanged
-
     async def _ask(self, continue_token: str, limit: int = 0) -> Page[T]:
         params = {**self._selection, "limit": str(limit or self._page), **({"continue": continue_token} if continue_token else {})}
         return self._decode_page(await self._client.request("GET", self._path, params=params))
@@ -237,7 +239,7 @@ class Reflector(Generic[T]):
                     await self.refresh()
                     list_first, version_before = False, self._cache.resource_version
                     self._etcd_check.confirm()
-                self._logged_absent = False
+                self._is_absent = False
                 if await self._watch():
                     failures = 0
             except ApiError as caught:
@@ -246,6 +248,7 @@ class Reflector(Generic[T]):
                 self._etcd_check.watch_broke(error)
                 if self.can_do_without(error):
                     self._synced.set()
+                    self._etcd_check.settled.set()
                 elif not error.gone:
                     self._on_stale(True)
                 if error.status in (403, 404):
@@ -257,31 +260,30 @@ class Reflector(Generic[T]):
             was_refused = error is not None and error.connection_refused
             self._log_end(error)
             # Watches end now and then, and a resource version may be too old to continue from: no pause before the first retry.
-            if failures or not (error is None or error.gone):
+            is_back = error is not None and error.reason == SERVER_DOWN  # the server has just accepted a watch
+            if not is_back and (failures or not (error is None or error.gone)):
                 await self._wait_before_retry(max(failures, 1), error)
             failures += 1
 
     async def _wait_before_retry(self, failures: int, error: ApiError | None) -> None:
-        """Waits before the next try; no longer than the API server is down, or than until a ``refresh`` finds a missing kind."""
+        """Waits before the next try; no longer than the API server is down, or than until ``catch_up`` or a ``refresh`` asks for it."""
         seconds = self._pause(failures)
         if error is not None and error.connection_refused:
             least = min(seconds, self._pause(1))
             await asyncio.sleep(least)
             await self._client.wait_while_down(seconds - least)
-        elif error is not None and error.not_found:
-            self._listed.clear()
-            with suppress(TimeoutError):
-                await asyncio.wait_for(self._listed.wait(), seconds)
         else:
-            await asyncio.sleep(seconds)
+            with suppress(TimeoutError):
+                await asyncio.wait_for(self._retry_now.wait(), seconds)
+        self._retry_now.clear()
 
     def _log_end(self, error: ApiError | None) -> None:
         if error is None or error.gone:
             self._log.debug("watch.ended", reason=str(error or "time is up, or nothing happened"))
         elif not error.not_found:
             self._log.warning("watch.failed", reason=str(error))
-        elif not self._logged_absent:
-            self._logged_absent = True
+        elif not self._is_absent:
+            self._is_absent = True
             write = self._log.info if self._kind.optional else self._log.warning
             write("kind.absent", reason="the API server does not serve it (yet); asking again until it does")
 

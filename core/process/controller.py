@@ -91,8 +91,10 @@ class Controller:
         process_metrics.observe(self.client)
         self.caches: dict[str, Cache[Object]] = {kind.resource: Cache(kind, self._changed) for kind in self.kinds}
         self.engine = self._new_engine(plugins)
-        self._restore = EtcdRestore(self.caches.keys(), lambda resource: self.rereading.list(resource), self._caches_restored)
-        self.reflectors = {name: Reflector(self.client, cache, on_restored=self._restore.notice) for name, cache in self.caches.items()}
+        self.reflectors: dict[str, Reflector[Object]] = {}
+        self._restore = EtcdRestore(self.reflectors, lambda name: self.rereading.list(name), self._caches_restored, self._relist_failed)
+        for name, cache in self.caches.items():
+            self.reflectors[name] = Reflector(self.client, cache, on_outage=self._restore.pause, on_restored=self._restore.notice)
         identity = options.identity or os.environ.get("POD_NAME") or socket.gethostname()
         self.leader = LeaderThread(
             self.client,
@@ -345,16 +347,17 @@ class Controller:
             self.engine.mark_all()
             self._wake()
 
-    def _caches_restored(self, not_listed: list[str]) -> None:
-        if not self._leading:
-            return
-        self.engine.caches_restored()
-        self._wake()
-        if not_listed and self.leader.lease:
-            message = (
-                f"etcd was restored, and the API server did not list {', '.join(not_listed)} in time. Reconciliation resumes with "
-                "their state before the restore. Check the API server and the controller's permissions"
-            )
+    def _caches_restored(self) -> None:
+        if self._leading:
+            self.engine.caches_restored()
+            self._wake()
+
+    def _relist_failed(self, resources: list[str]) -> None:
+        message = (
+            f"After an outage, the API server did not list {', '.join(resources)} in time. Reconciliation resumes with their state "
+            "before the outage. Check the API server and the controller's permissions"
+        )
+        if self._leading and self.leader.lease:
             self.events.warn(LEASES, self.leader.lease, "RelistFailed", message)
 
     def _wake(self) -> None:

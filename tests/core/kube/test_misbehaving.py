@@ -233,7 +233,7 @@ async def test_a_restore_is_told_from_an_outage(versions: dict[str, int], list_v
     assert noticed_at == ([500] if is_restored else [])
 
 
-async def test_a_restore_on_a_later_page_is_noticed_before_any_change() -> None:
+async def test_an_outage_is_reported_before_any_change_and_a_restore_on_any_page() -> None:
     def pod(name: str, version: int) -> dict[str, object]:
         return {"metadata": {"name": name, "namespace": "default", "resourceVersion": str(version)}}
 
@@ -255,13 +255,47 @@ async def test_a_restore_on_a_later_page_is_noticed_before_any_change() -> None:
         return {key.name for key in cache}
 
     cache: Cache[Pod] = Cache(PODS)
+    outage_with: list[set[str]] = []
     noticed_with: list[set[str]] = []
     async with serving(handler) as client:
-        reflector = Reflector(client, cache, pause=lambda failures: 0.0, on_restored=lambda: noticed_with.append(cached()))
+        reflector = Reflector(
+            client,
+            cache,
+            pause=lambda failures: 0.0,
+            on_outage=lambda: outage_with.append(cached()),
+            on_restored=lambda: noticed_with.append(cached()),
+        )
         async with running(reflector):
             await until(lambda: cache.resource_version == 600)
-    assert noticed_with == [{"a", "z"}]
+    assert outage_with[0] == {"a", "z"}
+    assert len(noticed_with) == 1
     assert cached() == {"a", "new", "z"}
+
+
+@pytest.mark.parametrize("status", [200, 404], ids=["served", "an optional kind that is gone"])
+async def test_catching_up_does_not_wait_for_the_backoff(status: int) -> None:
+    async def handler(request: web.Request) -> web.StreamResponse:
+        if not client.requests[WATCH]:
+            return pods(5)
+        if not is_up.is_set():
+            return web.Response(status=503)
+        if status != 200:
+            return web.Response(status=status)
+        if "watch" not in request.query:
+            return pods(6)
+        response = await stream(request)
+        await asyncio.sleep(3600)
+        return response
+
+    is_up = asyncio.Event()
+    async with serving(handler) as client:
+        reflector = Reflector(client, Cache(replace(PODS, optional=True)), pause=lambda failures: 3600.0)
+        async with running(reflector):
+            await until(lambda: reflector.is_behind)
+            is_up.set()
+            await asyncio.wait_for(reflector.catch_up(), 60)
+            assert not reflector.is_behind
+            assert reflector.cache.resource_version == (6 if status == 200 else 5)
 
 
 async def test_a_watch_that_broke_costs_one_small_list_at_most() -> None:

@@ -19,6 +19,8 @@ from tests.functional.ovn_server import Ovn
 pytestmark = [pytest.mark.ovn, pytest.mark.kube, pytest.mark.on_demand]
 
 SUBNET = {"apiVersion": "kubeovn.io/v1", "kind": "Subnet", "metadata": {"name": "small"}, "spec": {"cidrBlock": "10.40.0.0/29"}}
+VIPS, VIP_RESOURCE = "/apis/kubeovn.io/v1/vips", "vips.kubeovn.io"
+VIP = {"apiVersion": "kubeovn.io/v1", "kind": "Vip", "metadata": {"name": "front"}, "spec": {"subnet": "small"}}
 CAPACITY = 5
 HEAD_START = 2.0  # seconds in which the controller could act on one new cache and one old one
 SHORT_PAUSE = 15.0  # seconds: enough to list all other kinds
@@ -53,6 +55,10 @@ def ip_objects(cluster: Cluster) -> dict[str, str]:
 
 def addresses(cluster: Cluster, pods: list[str]) -> dict[str, tuple[str, str]]:
     return {pod: (cluster.annotation(pod, IP_ADDRESS), cluster.annotation(pod, MAC_ADDRESS)) for pod in pods}
+
+
+def vip_address(cluster: Cluster) -> str:
+    return cluster.get(f"{VIPS}/front").get("status", {}).get("v4ip", "")
 
 
 def hold_lists(reflector: Reflector[Any], monkeypatch: pytest.MonkeyPatch) -> asyncio.Event:
@@ -138,6 +144,35 @@ async def test_a_bumped_revision_and_a_list_in_pages(own_server: ApiServer, nb: 
         ips_released.set()
 
         await check_restored(cluster, controller, backup, f"{PODS.path('default')}/{metadata['name']}")
+
+
+async def test_a_bumped_revision_that_only_the_vips_show(own_server: ApiServer, nb: Ovn, monkeypatch: pytest.MonkeyPatch) -> None:
+    """No Pod has changed since the backup. The only address that seems free is that of a restored Vip."""
+    cluster = Cluster(own_server, nb)
+    async with cluster.controller("vpc", "subnet", "node", "vip") as controller:
+        cluster.make("/apis/kubeovn.io/v1/subnets", SUBNET)
+        cluster.make(VIPS, VIP)
+        address = await until(lambda: vip_address(cluster))
+        pods = [new_pod(cluster) for _ in range(CAPACITY - 1)]
+        await until(lambda: all(map(cluster.routed, pods)) and at_rest(controller))
+        await asyncio.to_thread(own_server.back_up)
+        own_server.request("DELETE", f"{VIPS}/front")
+        await until(lambda: not len(controller.caches[VIP_RESOURCE]) and at_rest(controller))
+
+        others = [reflector for resource, reflector in controller.reflectors.items() if resource != PODS.resource]
+        released = [hold_lists(reflector, monkeypatch) for reflector in others]
+        await asyncio.to_thread(own_server.restore, bump_revision=True)
+        latecomer = new_pod(cluster)
+        await until(lambda: controller._leading and len(controller.caches[PODS.resource]) == CAPACITY)
+        await asyncio.sleep(HEAD_START)
+        for lists in released:
+            lists.set()
+
+        await until(lambda: len(controller.caches[VIP_RESOURCE]) and at_rest(controller))
+        assert not cluster.routed(latecomer)
+        assert vip_address(cluster) == address
+        own_server.request("DELETE", f"{VIPS}/front")
+        await until(lambda: cluster.routed(latecomer), what="the freed address goes to nobody")
 
 
 async def test_a_kind_that_cannot_be_listed_is_named_in_an_event(own_server: ApiServer, nb: Ovn, monkeypatch: pytest.MonkeyPatch) -> None:
