@@ -10,7 +10,7 @@ import sys
 import time
 import warnings
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
-from contextlib import contextmanager, suppress
+from contextlib import ExitStack, contextmanager, suppress
 from dataclasses import dataclass
 from functools import partial
 from http import HTTPStatus
@@ -193,6 +193,16 @@ class Cluster:
         not_everywhere = "--selector=app!=kube-ovn-speaker"  # only where routers are to hear of pods
         self.kubectl("-n", SYSTEM, "wait", f"--for={everywhere}", "daemonset", not_everywhere, f"--timeout={PATIENCE:.0f}s")
         self.kubectl("wait", "--for=condition=Ready", "node", "--all", f"--timeout={PATIENCE:.0f}s")
+
+    @contextmanager
+    def cpu_priority_for_pods(self) -> Iterator[None]:
+        """Puts Pods before the kubelet on emulated machines. There it takes so much CPU from the switch that upcalls and BFD time out."""
+        weight = "/sys/fs/cgroup/kubepods.slice/cpu.weight"
+        with ExitStack() as undo:
+            for node in self.plan.machines:
+                undo.callback(self.on, node, "tee", weight, stdin=self.on(node, "cat", weight))
+                self.on(node, "tee", weight, stdin="10000")
+            yield
 
     @contextmanager
     def hanging_runtime(self, node: str) -> Iterator[None]:

@@ -88,7 +88,7 @@ def router(cluster: Cluster) -> Iterator[Bird]:
         pytest.skip("the manual's example has IPv4")
     cluster.kubectl("label", "node", "node3", f"{GATEWAY_LABEL}=true")
     try:
-        with data_centre_router(cluster, ["node1"]) as bird:
+        with cluster.cpu_priority_for_pods(), data_centre_router(cluster, ["node1"]) as bird:
             cluster.create(*of_administrator(), *of_tenant(SHOP), *of_tenant(BANK))
             for tenant in (SHOP, BANK):
                 limit(cluster, tenant)

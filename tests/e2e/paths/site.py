@@ -37,7 +37,6 @@ from tests.e2e.paths.probes import DATA_CENTRE, End, Probes
 from tests.e2e.paths.table import BY_NODE, Host, Place, Policy, WayIn, WayOut
 from tests.functional.speaker.routers import Bird
 
-PODS_CPU_WEIGHT = "/sys/fs/cgroup/kubepods.slice/cpu.weight"
 WITHOUT_READY = ("Namespace", "NetworkAttachmentDefinition", "Vlan", "Service")
 # Linux's defaults, in seconds. IPv6 also forgets a path MTU together with the neighbour entry of its gateway.
 PATH_MTU_LIFETIMES = {"net/ipv[46]/route/mtu_expires": 600, "net/ipv6/neigh/*/gc_stale_time": 60}
@@ -141,9 +140,7 @@ class Site:
             self._keep_path_mtus(undo)
             self.read_fronts()
             self._read_annotated_addresses()
-            for node in cluster.plan.machines:  # emulated, the kubelet takes so much CPU from the switch that BFD sessions flap
-                undo.callback(cluster.on, node, "tee", PODS_CPU_WEIGHT, stdin=cluster.on(node, "cat", PODS_CPU_WEIGHT))
-                cluster.on(node, "tee", PODS_CPU_WEIGHT, stdin="10000")
+            undo.enter_context(cluster.cpu_priority_for_pods())
             yield self
 
     @contextmanager
