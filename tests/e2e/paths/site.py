@@ -122,10 +122,11 @@ class Site:
             cluster.kubectl("label", "node", gateway, f"{NOTE}external-gw=true")
             self._router = undo.enter_context(data_centre_router(cluster, network.nodes[:1]))
             undo.callback(self._remove_objects, len(cluster.api.created))
-            cluster.create(*network.base)
-            external = {key: network.default_vpc.spec[key] for key in ("enableExternal", "extraExternalSubnets")}
-            self.update("vpc", DEFAULT_VPC, spec=external)
-            self.wait_until_ready(network.base)
+            with cluster.cpu_priority_for_pods():  # until Pods start, which is the kubelet's work
+                cluster.create(*network.base)
+                external = {key: network.default_vpc.spec[key] for key in ("enableExternal", "extraExternalSubnets")}
+                self.update("vpc", DEFAULT_VPC, spec=external)
+                self.wait_until_ready(network.base)
             at_once = 6 if cluster.plan.machines else len(network.pods)  # with more, no start finishes in time on an emulated core
             for first in range(0, len(network.pods), at_once):
                 pods = network.pods[first : first + at_once]
