@@ -45,6 +45,7 @@ metadata:
   labels: {k8s-app: kube-dns}
 spec:
   replicas: 1
+  progressDeadlineSeconds: 2147483647  # none: a bare cluster may get its network at any time
   selector:
     matchLabels: {k8s-app: kube-dns}
   template:

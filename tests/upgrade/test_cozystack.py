@@ -68,7 +68,7 @@ def cluster() -> Iterator[Cluster]:
     plan = make_plan(default_cache(), f"t{uuid4().hex[:8]}", Options(nodes=1, machines=2))
     cluster = Cluster(plan)
     build.build_all(plan, Board(), install=False)
-    addons.build_cilium(plan.cache)  # CoreDNS waits for a network, and would miss its progress deadline during a first build
+    addons.build_cilium(plan.cache)  # before the emulated machines compete for the CPU
     try:
         bed.up(plan, Board(), install_packages=False, bare=True)
         for node in plan.machines:
