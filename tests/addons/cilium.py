@@ -2,7 +2,8 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
+from contextlib import ExitStack, contextmanager
 from functools import partial
 from pathlib import Path
 
@@ -11,6 +12,7 @@ import yaml
 from ovnloom.sandbox import addons, container
 from ovnloom.sandbox.command import run
 from ovnloom.sandbox.install import timeout
+from ovnloom.sandbox.plan import OUTSIDE
 from tests.e2e.cluster import PORT, SYSTEM, Cluster, Json, Pod, curl
 
 CONFLIST = "05-cilium.conflist"
@@ -20,24 +22,29 @@ IN_SANDBOX = (
     *("cgroup.autoMount.enabled=false", "sysctlfix.enabled=false", "operator.unmanagedPodWatcher.restart=false"),
 )
 SHARE_BPF = "mountpoint -q /sys/fs/bpf || mount -t bpf bpf /sys/fs/bpf; mount --make-shared /sys/fs/bpf"
-# Cilium cancels a compilation after 90 s, which is too soon for an emulated machine. This one goes on, for the next attempt.
-PATIENT_CLANG = """#!/bin/sh
-case "$*" in *bpf_lxc.c*) ;; *) exec zig clang "$@" ;; esac
-f=/tmp/$(echo "$*" | md5sum | cut -c1-16)
-mkdir $f.lock 2>/dev/null && setsid -f sh -c 'zig clang "$@" >$0.new && mv $0.new $0' $f "$@" </dev/null >/dev/null 2>&1
-until [ -e $f ]; do sleep 3; done; cat $f
+COMPILE_PORT = 3632
+# Cilium cancels a compilation after 90 s, and an emulated machine needs many minutes. So the agent only preprocesses.
+REMOTE_CLANG = """#!/bin/bash
+case " $* " in *" -c "*) ;; *) exec zig clang "$@" ;; esac
+set -o pipefail
+zig clang "$@" -E -Qunused-arguments | curl -sS --fail --noproxy '*' -H 'Expect:' -H "Options: $*" --data-binary @- {url}
 """
 
 
-def prepare(cluster: Cluster, nodes: Sequence[str]) -> Path:
-    """Builds Cilium, readies *nodes* for its agent, and returns its chart."""
+@contextmanager
+def prepared(cluster: Cluster, nodes: Sequence[str]) -> Iterator[Path]:
+    """Builds Cilium, readies *nodes* for its agent, and yields its chart. With machines, a compile server runs during the block."""
     source, archives = addons.build_cilium(cluster.plan.cache)
     addons.load(cluster.plan, archives)
     for node in nodes:
         cluster.on(node, "sh", "-ec", SHARE_BPF)
     for node in cluster.plan.machines:  # one `cni.binPath` cannot serve Debian's containerd and that of the containers
         cluster.on(node, "sh", "-ec", "mkdir -p /usr/lib/cni; ln -sf /opt/cni/bin/cilium-cni /usr/lib/cni/")
-    return source / "install/kubernetes/cilium"
+    with ExitStack() as servers:
+        if cluster.plan.machines:
+            script = Path(__file__).with_name("compile_server.py")
+            servers.enter_context(cluster.server_outside(script, _compile_host(cluster), str(COMPILE_PORT)))
+        yield source / "install/kubernetes/cilium"
 
 
 def install(cluster: Cluster, chart: Path, nodes: Sequence[str], values: str) -> str:
@@ -46,16 +53,39 @@ def install(cluster: Cluster, chart: Path, nodes: Sequence[str], values: str) ->
     rendered = run([*helm, "--set", ",".join(IN_SANDBOX), "-f", "-"], stdin=values)
     objects = [obj for obj in yaml.safe_load_all(rendered) if obj]
     [agent] = (obj for obj in objects if obj["kind"] == "DaemonSet")
+    pod = agent["spec"]["template"]["spec"]
     if not set(nodes).isdisjoint(cluster.plan.containers):
-        _fit_into_containers(agent["spec"]["template"]["spec"])
+        _fit_into_containers(pod)
+    if cluster.plan.machines:
+        objects.insert(0, _remote_clang(cluster))
+        _fit_into_machines(pod, cluster.plan.slowness)
     manifests = yaml.safe_dump_all(objects)
     cluster.kubectl("apply", "-f", "-", stdin=manifests)
     cluster.kubectl("-n", SYSTEM, "rollout", "status", "daemonset/cilium", timeout(cluster.plan, 340))
     for node in nodes:
         cluster.eventually(partial(_has_conflist, cluster, node), "Cilium's file")
-    for node in cluster.plan.machines:
-        cluster.on(node, "sh", "-c", 'echo "$0" >/proc/$(pgrep -xo cilium-agent)/root/usr/bin/clang', PATIENT_CLANG)
     return manifests
+
+
+def _compile_host(cluster: Cluster) -> str:
+    return cluster.plan.management(OUTSIDE)[0]
+
+
+def _remote_clang(cluster: Cluster) -> Json:
+    """Returns a ConfigMap with a ``clang`` that uses the compile server."""
+    script = REMOTE_CLANG.format(url=f"http://{_compile_host(cluster)}:{COMPILE_PORT}/")
+    return {"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": "clang", "namespace": SYSTEM}, "data": {"clang": script}}
+
+
+def _fit_into_machines(pod: Json, slowness: int) -> None:
+    """Mounts the remote ``clang`` into the agent, and gives its probes *slowness* times as long."""
+    [agent] = pod["containers"]
+    pod["volumes"].append({"name": "clang", "configMap": {"name": "clang", "defaultMode": 0o755}})
+    agent["volumeMounts"].append({"name": "clang", "mountPath": "/usr/bin/clang", "subPath": "clang"})
+    for name in ("startupProbe", "livenessProbe", "readinessProbe"):
+        probe = agent[name]
+        probe["periodSeconds"] *= slowness
+        probe["timeoutSeconds"] = probe.get("timeoutSeconds", 1) * slowness
 
 
 def _fit_into_containers(pod: Json) -> None:

@@ -27,9 +27,10 @@ PAGE = "cilium.md"
 
 
 @pytest.fixture(scope="module")
-def chart(cluster: Cluster) -> Path:
+def chart(cluster: Cluster) -> Iterator[Path]:
     assert cluster.plan.dual, "these tests need both address families"
-    return cilium.prepare(cluster, cluster.plan.nodes)
+    with cilium.prepared(cluster, cluster.plan.nodes) as chart:
+        yield chart
 
 
 class TestChained:

@@ -10,7 +10,7 @@ import sys
 import time
 import warnings
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
-from contextlib import ExitStack, contextmanager, suppress
+from contextlib import AbstractContextManager, ExitStack, contextmanager, suppress
 from dataclasses import dataclass
 from functools import partial
 from http import HTTPStatus
@@ -327,10 +327,14 @@ class Cluster:
             return self.outside(*argv)
         return run(datacentre.on_host(self.plan, client, *argv), timeout=120)
 
-    @contextmanager
-    def web_outside(self, port: int) -> Iterator[None]:
+    def web_outside(self, port: int) -> AbstractContextManager[None]:
         """There a web server answers with the address that it sees. Tests that run side by side need different ports."""
-        argv = self.outside_argv(sys.executable, str(Path(__file__).with_name("outside.py")), str(port))
+        return self.server_outside(Path(__file__).with_name("outside.py"), str(port))
+
+    @contextmanager
+    def server_outside(self, script: Path, *arguments: str) -> Iterator[None]:
+        """Runs the Python *script* outside the cluster, and enters the block when it prints ``ready``."""
+        argv = self.outside_argv(sys.executable, str(script), *arguments)
         with subprocess.Popen(argv, stdout=subprocess.PIPE, text=True) as server:
             try:
                 assert server.stdout and server.stdout.readline() == "ready\n"

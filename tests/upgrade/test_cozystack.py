@@ -8,6 +8,7 @@ from __future__ import annotations
 import json
 from collections.abc import Iterator
 from functools import partial
+from pathlib import Path
 from uuid import uuid4
 
 import pytest
@@ -74,14 +75,15 @@ def cluster() -> Iterator[Cluster]:
         for node in plan.machines:
             cluster.on(node, "sh", "-ec", LIKE_TALOS)
         cluster.kubectl("cordon", *plan.machines)  # Deployments stay on the container, which is faster
-        install_cilium(cluster)
-        install_ovnloom(cluster)
-        yield cluster
+        with cilium.prepared(cluster, plan.machines) as chart:
+            install_cilium(cluster, chart)
+            install_ovnloom(cluster)
+            yield cluster
     finally:
         teardown.down(plan)
 
 
-def install_cilium(cluster: Cluster) -> None:
+def install_cilium(cluster: Cluster, chart: Path) -> None:
     """Comes first, since only Cilium leads from a machine to the ClusterIP of the API server."""
     for number, node in enumerate(cluster.plan.nodes):
         blocks = [f"10.244.{200 + number}.0/24", f"fd00:10:244::f{number}00/120"]
@@ -95,7 +97,6 @@ def install_cilium(cluster: Cluster) -> None:
         "nodeSelector": {"machine": "true"},
         "operator": {"nodeSelector": {"kubernetes.io/hostname": CONTROL_PLANE}},
     }
-    chart = cilium.prepare(cluster, cluster.plan.machines)
     cilium.install(cluster, chart, cluster.plan.machines, json.dumps(values))
 
 
