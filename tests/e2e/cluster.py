@@ -17,7 +17,7 @@ from http import HTTPStatus
 from pathlib import Path
 
 from ovnloom.sandbox import cluster as sandbox
-from ovnloom.sandbox import datacentre
+from ovnloom.sandbox import datacentre, install
 from ovnloom.sandbox.command import CommandFailed, run
 from ovnloom.sandbox.container import Machine
 from ovnloom.sandbox.plan import Plan, management, management6, number_of
@@ -187,12 +187,14 @@ class Cluster:
 
     def steady(self) -> None:
         """Returns when every pod of the product is Ready and every node is."""
-        self.kubectl("-n", SYSTEM, "rollout", "status", "deployment", f"--timeout={PATIENCE:.0f}s")
-        self.kubectl("-n", SYSTEM, "rollout", "status", "daemonset/kube-ovn-cni", f"--timeout={PATIENCE:.0f}s")
+        timeout = install.timeout(self.plan)
         everywhere = f"jsonpath={{.status.numberReady}}={len(self.plan.nodes)}"
         not_everywhere = "--selector=app!=kube-ovn-speaker"  # only where routers are to hear of pods
-        self.kubectl("-n", SYSTEM, "wait", f"--for={everywhere}", "daemonset", not_everywhere, f"--timeout={PATIENCE:.0f}s")
-        self.kubectl("wait", "--for=condition=Ready", "node", "--all", f"--timeout={PATIENCE:.0f}s")
+        with install.explained(self.plan):
+            self.kubectl("-n", SYSTEM, "rollout", "status", "deployment", timeout)
+            self.kubectl("-n", SYSTEM, "rollout", "status", "daemonset/kube-ovn-cni", timeout)
+            self.kubectl("-n", SYSTEM, "wait", f"--for={everywhere}", "daemonset", not_everywhere, timeout)
+            self.kubectl("wait", "--for=condition=Ready", "node", "--all", timeout)
 
     @contextmanager
     def cpu_priority_for_pods(self) -> Iterator[None]:
