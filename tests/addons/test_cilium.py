@@ -33,23 +33,25 @@ def chart(cluster: Cluster) -> Iterator[Path]:
         yield chart
 
 
-class TestChained:
-    @pytest.fixture(scope="class", autouse=True)
-    def chained(self, cluster: Cluster, chart: Path) -> Iterator[None]:
-        values = yaml.safe_load(example(PAGE, "CNI_CONFIG_PRIORITY"))
-        if not cluster.plan.machines:
-            del values["func"]  # refused with the userspace datapath
-            values["config"] = {"morePlugins": {"acl": {"networkPolicies": False}}}
-        upgrade(cluster, values)
-        manifests = cilium.install(cluster, chart, cluster.plan.nodes, example(PAGE, "chainingTarget"))
-        yield
-        cluster.kubectl("delete", "-f", "-", stdin=manifests)
-        cluster.kubectl("delete", "ciliumnodes", "--all")  # with the blocks that they were given
-        for node in cluster.plan.machines:  # too slow for the one second that Cilium gives its own hook
-            cluster.on(node, "rm", "-f", "/etc/cni/net.d/05-cilium.conflist")
-        for node in cluster.plan.nodes:
-            cluster.eventually(lambda node=node: configurations(cluster, node) == ["10-kube-ovn.conflist"], "end of Cilium's file")  # type: ignore[misc]
+@pytest.fixture(scope="class")
+def chained(cluster: Cluster, chart: Path) -> Iterator[None]:
+    values = yaml.safe_load(example(PAGE, "CNI_CONFIG_PRIORITY"))
+    if not cluster.plan.machines:
+        del values["func"]  # refused with the userspace datapath
+        values["config"] = {"morePlugins": {"acl": {"networkPolicies": False}}}
+    upgrade(cluster, values)
+    manifests = cilium.install(cluster, chart, cluster.plan.nodes, example(PAGE, "chainingTarget"))
+    yield
+    cluster.kubectl("delete", "-f", "-", stdin=manifests)
+    cluster.kubectl("delete", "ciliumnodes", "--all")  # with the blocks that they were given
+    for node in cluster.plan.machines:  # too slow for the one second that Cilium gives its own hook
+        cluster.on(node, "rm", "-f", "/etc/cni/net.d/05-cilium.conflist")
+    for node in cluster.plan.nodes:
+        cluster.eventually(lambda node=node: configurations(cluster, node) == ["10-kube-ovn.conflist"], "end of Cilium's file")  # type: ignore[misc]
 
+
+@pytest.mark.usefixtures("chained")
+class TestChained:
     def test_cilium_enforces_ingress_rules(self, cluster: Cluster, namespace: str) -> None:
         places = {"web": "node2", "friend": "node1", "stranger": "node1", "neighbour": "node2"}
         web, friend, *others = cluster.run_pods(namespace, *(server(namespace, name, node) for name, node in places.items()))
