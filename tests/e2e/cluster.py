@@ -136,7 +136,8 @@ class Cluster:
     def wait(self, what: str, *names: str, namespace: str = "", seconds: float = PATIENCE) -> None:
         """``kubectl wait --for=WHAT NAMES``. Raises ``CommandFailed`` or ``TooLate`` when it does not come."""
         if not what.startswith("condition="):
-            self.kubectl("wait", f"--for={what}", *names, *_in(namespace), f"--timeout={seconds:.0f}s", timeout=seconds + 10)
+            timeout = install.timeout(self.plan, round(seconds))
+            self.kubectl("wait", f"--for={what}", *names, *_in(namespace), timeout, timeout=seconds + 10)
             return
         condition, _, status = what.removeprefix("condition=").partition("=")
         for name in names:

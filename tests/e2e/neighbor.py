@@ -11,6 +11,7 @@ from pathlib import Path
 
 import pytest
 
+from ovnloom.sandbox import install
 from ovnloom.sandbox.command import run
 from ovnloom.sandbox.plan import OUTSIDE, ROUTER
 from tests.e2e.cluster import SYSTEM, Cluster
@@ -80,7 +81,7 @@ def _bird(cluster: Cluster, host: str, number: int) -> Iterator[Bird]:
 def _speakers(cluster: Cluster, router: Bird, nodes: Sequence[str]) -> Iterator[None]:
     cluster.kubectl("label", "node", *nodes, f"{BGP}=true")
     try:
-        cluster.kubectl("-n", SYSTEM, "rollout", "status", "daemonset/kube-ovn-speaker", "--timeout=300s")
+        cluster.kubectl("-n", SYSTEM, "rollout", "status", "daemonset/kube-ovn-speaker", install.timeout(cluster.plan, 300))
         for node in nodes:
             cluster.eventually(partial(up, router, cluster.node_address(node, cluster.families[0])), f"session with {node}")
         yield

@@ -12,7 +12,7 @@ from pathlib import Path
 
 import pytest
 
-from ovnloom.sandbox import internet
+from ovnloom.sandbox import install, internet
 from ovnloom.sandbox.cluster import ko_argv
 from ovnloom.sandbox.command import run
 from ovnloom.sdk import readme
@@ -170,7 +170,7 @@ def test_new_rules_apply_while_a_policy_cuts_kube_ovn_fqdn_off(cluster: Cluster,
     its_pod = ("pod", "--selector=app=kube-ovn-fqdn", "--field-selector=spec.nodeName=node2")  # that on node1 may reach its own node
     cluster.create(network_policy("cut-off", SYSTEM, podSelector={"matchLabels": {"app": "kube-ovn-fqdn"}}, policyTypes=["Egress"]))
     try:
-        cluster.kubectl("-n", SYSTEM, "wait", "--for=condition=Ready=false", "--timeout=180s", *its_pod)
+        cluster.kubectl("-n", SYSTEM, "wait", "--for=condition=Ready=false", install.timeout(cluster.plan), *its_pod)
         cluster.create(shop_only(namespace))
         [client] = cluster.run_pods(namespace, idle_pod(namespace))
         cluster.settle()
@@ -178,7 +178,7 @@ def test_new_rules_apply_while_a_policy_cuts_kube_ovn_fqdn_off(cluster: Cluster,
         through_the_return = connecting(cluster, client, ALLOWED, cluster.families[0], least=20, pause=0.05, patience=5)
     finally:
         cluster.kubectl("-n", SYSTEM, "delete", "networkpolicy", "cut-off")
-    cluster.kubectl("-n", SYSTEM, "wait", "--for=condition=Ready", "--timeout=180s", *its_pod)
+    cluster.kubectl("-n", SYSTEM, "wait", "--for=condition=Ready", install.timeout(cluster.plan), *its_pod)
     assert outcomes(through_the_return.end()).keys() == {"connected"}
 
 
