@@ -208,6 +208,25 @@ class Cluster:
             yield
 
     @contextmanager
+    def not_on_machines(self, *daemon_sets: str) -> Iterator[None]:
+        """Keeps *daemon_sets* off the machines of a mixed cluster. Under emulation even an idle Pod's probes are expensive."""
+        if not self.plan.mixed:
+            yield
+            return
+        term = {"matchFields": [{"key": "metadata.name", "operator": "NotIn", "values": [node]} for node in self.plan.machines]}
+        affinity = {"nodeAffinity": {"requiredDuringSchedulingIgnoredDuringExecution": {"nodeSelectorTerms": [term]}}}
+        with ExitStack() as undo:
+            for name in daemon_sets:
+                former = self.get("daemonset", name, SYSTEM)["spec"]["template"]["spec"].get("affinity")
+                undo.callback(self._set_affinity, name, former)
+                self._set_affinity(name, affinity)
+            yield
+
+    def _set_affinity(self, daemon_set: str, affinity: Json | None) -> None:
+        patch = {"spec": {"template": {"spec": {"affinity": affinity}}}}
+        self.api.request("PATCH", self.api.resource("daemonset").path(SYSTEM, daemon_set), patch)
+
+    @contextmanager
     def hanging_runtime(self, node: str) -> Iterator[None]:
         """Freezes containerd on *node*, and enters the block when its kubelet reports that it is not ready."""
         [containerd] = self.on(node, "pidof", "containerd").split()

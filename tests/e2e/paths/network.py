@@ -272,8 +272,12 @@ class Network:
 
     def _add_pod(self, pod: Pod, subnet: Subnet, provider: str = "ovn") -> Json:
         notes = {f"{provider}.kubernetes.io/logical_switch": subnet.name, f"{provider}.kubernetes.io/ip_address": both(pod.addresses)}
-        self.pods.append(pod_spec(NAMESPACE, pod.name, node=pod.node, notes=notes))
-        return self.pods[-1]
+        manifest = pod_spec(NAMESPACE, pod.name, node=pod.node, notes=notes)
+        manifest["spec"]["automountServiceAccountToken"] = False  # the kubelet reconciles each volume ten times a second
+        [container] = manifest["spec"]["containers"]
+        container["resources"] = {"requests": {"cpu": "1m"}}  # all BestEffort Pods share one minimal weight, also while they start
+        self.pods.append(manifest)
+        return manifest
 
     def _pod_like(self, kind: Target, stem: str = "t") -> Server:
         """The one Pod of *kind*, with its way out. No way in leads to it yet."""

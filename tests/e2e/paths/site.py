@@ -110,6 +110,7 @@ class Site:
     def running(self) -> Iterator[Site]:
         cluster, network, gateway = self.cluster, self.network, self.network.hosts[Host.GATEWAY]
         with ExitStack() as undo:
+            undo.enter_context(cluster.not_on_machines("kube-ovn-fqdn", "kube-ovn-pinger"))
             for vlan in set(self.vlans) - set(VLANS.values()):
                 if Path(self.space(f"vlan{vlan}")).exists():  # of a run that was killed
                     self._remove_vlan(vlan)
