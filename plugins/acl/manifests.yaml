@@ -46,11 +46,11 @@ spec:
             httpGet: {path: /readyz, port: 10678, scheme: {{ $scheme }}}
             periodSeconds: 3
             timeoutSeconds: 5
-          livenessProbe:  # while it hangs, its Pods get no responses
+          livenessProbe:  # while it hangs, its Pods get no responses; on a starved node, a restart would lose some too
             httpGet: {path: /healthz, port: 10678, scheme: {{ $scheme }}}
             periodSeconds: 5
-            timeoutSeconds: 5
-            failureThreshold: 3
+            timeoutSeconds: 20
+            failureThreshold: 2
           resources:
             requests: {cpu: 50m, memory: 80Mi}
             limits: {memory: 400Mi}

@@ -35,13 +35,13 @@ while (count := count + 1) <= least or not select.select([sys.stdin], [], [], 0)
     try:
         address = socket.getaddrinfo(name, 80, family, socket.SOCK_STREAM)[0][4]
     except OSError:
-        print("unresolved", 0, flush=True)
+        print("unresolved", 0, time.strftime("at %T"), flush=True)
         continue
     try:
         socket.create_connection(address[:2], patience).close()
         print("connected", time.monotonic() - began, flush=True)
     except OSError:
-        print("blocked", 0, flush=True)
+        print("blocked", 0, time.strftime("at %T"), flush=True)
     time.sleep(pause)
 """
 
@@ -231,4 +231,5 @@ def test_no_first_connection_fails_through_a_restart(
     longest = max(float(line.split()[1]) for line in said.splitlines())
     record(restart, {**outcomes(said), "longest, s": round(longest, 2)})
     assert outcomes(denied.end()).keys() == {"blocked"}
-    assert outcomes(said).keys() == {"connected"}, outcomes(said)
+    failures = [line for line in said.splitlines() if not line.startswith("connected")]
+    assert outcomes(said).keys() == {"connected"}, failures
