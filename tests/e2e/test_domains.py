@@ -25,6 +25,7 @@ from tests.plugins.acl.words import network_policy
 from tests.thorough import sample
 
 ALLOWED, DENIED = "api.shop.example.com", "evil.example.org"
+RESOLVER_TIMEOUT = 5  # seconds for each of two attempts, as glibc has it. On a slower cluster a restart takes longer too.
 # Resolves a name and connects to it, again and again until it is told to end, but at least so many times. It prints what came of each.
 CONNECT = """
 import select, socket, sys, time
@@ -69,7 +70,9 @@ def idle_pod(namespace: str) -> Json:
 
 
 def connecting(cluster: Cluster, pod: Pod, name: str, family: str, *, least: int, pause: float = 0, patience: float = 60) -> Stream:
-    return Stream(cluster.inside_argv(pod, "python3", "-c", CONNECT, name, family, *map(str, (least, pause, patience))))
+    resolver = f"RES_OPTIONS=timeout:{RESOLVER_TIMEOUT * cluster.plan.slowness}"
+    arguments = map(str, (name, family, least, pause, patience))
+    return Stream(cluster.inside_argv(pod, "env", resolver, "python3", "-c", CONNECT, *arguments))
 
 
 def outcomes(said: str) -> Counter[str]:
@@ -222,7 +225,7 @@ def test_no_first_connection_fails_through_a_restart(
     cluster.settle()
     first, last = cluster.families[0], cluster.families[-1]
     least, pause = (30, 1.0) if cluster.plan.machines else (1000, 0.01)  # an emulated machine manages five a second, with nothing else
-    allowed = connecting(cluster, client, ALLOWED, first, least=least, pause=pause, patience=20)
+    allowed = connecting(cluster, client, ALLOWED, first, least=least, pause=pause, patience=20 * cluster.plan.slowness)
     denied = connecting(cluster, client, DENIED, last, least=10, pause=5 * pause, patience=0.1 + pause)
     allowed.wait_for("connected")
     RESTARTS[restart](cluster)
