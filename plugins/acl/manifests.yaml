@@ -49,8 +49,8 @@ spec:
           livenessProbe:  # while it hangs, its Pods get no responses; on a starved node, a restart would lose some too
             httpGet: {path: /healthz, port: 10678, scheme: {{ $scheme }}}
             periodSeconds: 5
-            timeoutSeconds: 20
-            failureThreshold: 2
+            timeoutSeconds: 10  # the kubelet waits no longer for a TLS handshake
+            failureThreshold: 4
           resources:
             requests: {cpu: 50m, memory: 80Mi}
             limits: {memory: 400Mi}

@@ -5,6 +5,7 @@ from __future__ import annotations
 import os
 import re
 import shlex
+import time
 from collections import Counter
 from collections.abc import Callable, Iterator
 from functools import partial
@@ -26,6 +27,7 @@ from tests.thorough import sample
 
 ALLOWED, DENIED = "api.shop.example.com", "evil.example.org"
 RESOLVER_TIMEOUT = 5  # seconds for each of two attempts, as glibc has it. On a slower cluster a restart takes longer too.
+STALL = 30  # seconds without CPU, as on a starved node
 # Resolves a name and connects to it, again and again until it is told to end, but at least so many times. It prints what came of each.
 CONNECT = """
 import select, socket, sys, time
@@ -191,16 +193,29 @@ def roll_out(cluster: Cluster, *daemon_sets: str) -> None:
         cluster.kubectl("-n", SYSTEM, "rollout", "status", f"daemonset/{name}")
 
 
-def kill_fqdn(cluster: Cluster) -> None:
-    """Kills the process of ``kube-ovn-fqdn`` on node2, as the OOM killer would, and waits for the next one."""
+def fqdn_pod(cluster: Cluster) -> Json:
+    [pod] = cluster.all("pod", SYSTEM, "--selector=app=kube-ovn-fqdn", "--field-selector=spec.nodeName=node2")
+    return pod
 
-    def container() -> Json:
-        [pod] = cluster.all("pod", SYSTEM, "--selector=app=kube-ovn-fqdn", "--field-selector=spec.nodeName=node2")
-        return dict(pod["status"]["containerStatuses"][0])
 
-    restarts = container()["restartCount"]
-    cluster.on("node2", "pkill", "-KILL", "-f", "[p]lugins.acl.fqdn.commands")
-    cluster.eventually(lambda: container()["restartCount"] > restarts and container()["ready"], "a new container")
+def restart_count(pod: Json) -> int:
+    return int(pod["status"]["containerStatuses"][0]["restartCount"])
+
+
+def signal_fqdn(cluster: Cluster, signal: str) -> None:
+    cluster.on("node2", "pkill", f"-{signal}", "-f", "[p]lugins.acl.fqdn.commands")
+
+
+def kill_fqdn(cluster: Cluster, signal: str = "KILL") -> None:
+    """Signals ``kube-ovn-fqdn`` on node2, by default as the OOM killer would, and waits until the kubelet has restarted it."""
+    restarts = restart_count(fqdn_pod(cluster))
+
+    def is_back() -> bool:
+        pod = fqdn_pod(cluster)
+        return restart_count(pod) > restarts and pod["status"]["containerStatuses"][0]["ready"]
+
+    signal_fqdn(cluster, signal)
+    cluster.eventually(is_back, "a new container")
 
 
 RESTARTS: dict[str, Callable[[Cluster], None]] = {
@@ -228,6 +243,7 @@ def test_no_first_connection_fails_through_a_restart(
     allowed = connecting(cluster, client, ALLOWED, first, least=least, pause=pause, patience=20 * cluster.plan.slowness)
     denied = connecting(cluster, client, DENIED, last, least=10, pause=5 * pause, patience=0.1 + pause)
     allowed.wait_for("connected")
+    before = fqdn_pod(cluster)
     RESTARTS[restart](cluster)
     cluster.settle()
     said = allowed.end()
@@ -236,3 +252,27 @@ def test_no_first_connection_fails_through_a_restart(
     assert outcomes(denied.end()).keys() == {"blocked"}
     failures = [line for line in said.splitlines() if not line.startswith("connected")]
     assert outcomes(said).keys() == {"connected"}, failures
+    after = fqdn_pod(cluster)
+    earlier = restart_count(before) if after["metadata"]["uid"] == before["metadata"]["uid"] else 0
+    kills = 1 if RESTARTS[restart] is kill_fqdn else 0
+    assert restart_count(after) == earlier + kills, "the kubelet has restarted kube-ovn-fqdn"
+
+
+@pytest.mark.alone
+@pytest.mark.on_demand
+def test_the_kubelet_spares_a_stalled_kube_ovn_fqdn_and_restarts_one_that_hangs(cluster: Cluster, namespace: str) -> None:
+    cluster.create(shop_only(namespace))
+    [client] = cluster.run_pods(namespace, idle_pod(namespace))
+    cluster.settle()
+    restarts = restart_count(fqdn_pod(cluster))
+
+    signal_fqdn(cluster, "STOP")
+    try:
+        time.sleep(STALL)
+    finally:
+        signal_fqdn(cluster, "CONT")
+    assert outcomes(connecting(cluster, client, ALLOWED, cluster.families[0], least=20).end()).keys() == {"connected"}
+    assert restart_count(fqdn_pod(cluster)) == restarts
+
+    kill_fqdn(cluster, "STOP")
+    assert outcomes(connecting(cluster, client, ALLOWED, cluster.families[0], least=20).end()).keys() == {"connected"}
