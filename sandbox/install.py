@@ -10,6 +10,7 @@ from contextlib import contextmanager, suppress
 from itertools import product as pairs
 from pathlib import Path
 from string import Template
+from typing import Any
 
 from ovnloom.sandbox import product
 from ovnloom.sandbox.cluster import in_lan, kubectl, kubectl_argv, kubernetes_environment
@@ -158,12 +159,21 @@ def wait_rollout(plan: Plan) -> None:
         for workload in json.loads(kubectl(plan, "-n", NAMESPACE, "get", "deployment,daemonset", "-o", "json"))["items"]:
             if workload["metadata"].get("ownerReferences"):  # of a user's gateway or DNS server
                 continue
-            name = f"{workload['kind'].lower()}/{workload['metadata']['name']}"
-            if workload["spec"].get("updateStrategy", {}).get("type") == "OnDelete":  # `rollout status` refuses those
-                ready = f"--for=jsonpath={{.status.numberReady}}={workload['status']['desiredNumberScheduled']}"
-                kubectl(plan, "-n", NAMESPACE, "wait", ready, name, timeout(plan))
-            else:
-                kubectl(plan, "-n", NAMESPACE, "rollout", "status", name, timeout(plan))
+            _wait_for_workload(plan, workload)
+
+
+def _wait_for_workload(plan: Plan, workload: dict[str, Any]) -> None:
+    name = f"{workload['kind'].lower()}/{workload['metadata']['name']}"
+
+    def wait_for_count(field: str, count: int) -> None:
+        kubectl(plan, "-n", NAMESPACE, "wait", f"--for=jsonpath={{.status.{field}}}={count}", name, timeout(plan))
+
+    if workload["spec"].get("updateStrategy", {}).get("type") == "OnDelete":  # `rollout status` refuses those
+        wait_for_count("numberReady", workload["status"]["desiredNumberScheduled"])
+        return
+    if replicas := workload["spec"].get("replicas"):  # `rollout status` gives up at the progress deadline, however long its timeout
+        wait_for_count("readyReplicas", replicas)
+    kubectl(plan, "-n", NAMESPACE, "rollout", "status", name, timeout(plan))
 
 
 @contextmanager
