@@ -204,7 +204,7 @@ class Cluster:
         with ExitStack() as undo:
             for node in self.plan.machines:
                 undo.callback(self.on, node, "tee", weight, stdin=self.on(node, "cat", weight))
-                self.on(node, "tee", weight, stdin="10000")
+                self.on(node, "tee", weight, stdin="1000")  # ten times the system's; the maximum would starve the kubelet
             yield
 
     @contextmanager

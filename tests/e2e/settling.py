@@ -22,12 +22,12 @@ REVALIDATE = "ovs-appctl -T 60 revalidator/wait && ovs-appctl -T 60 revalidator/
 
 def settle(cluster: Cluster, *namespaces: str) -> None:
     """Waits for the controller, the agents, OVN and the datapath's caches. For the Services of *namespaces* also for kube-proxy."""
-    _sync_controller(cluster)
+    sync_controller(cluster)
     for namespace in namespaces:
         cluster.eventually(partial(_endpoints_are_current, cluster, namespace), f"the EndpointSlices of {namespace}")
     with ThreadPoolExecutor(3 * len(cluster.plan.nodes)) as pool:
         list(pool.map(partial(_sync, cluster, AGENT_PORT), cluster.plan.nodes))
-        _sync_controller(cluster)  # it reacts to its own writes, and to those of the agents
+        sync_controller(cluster)  # it reacts to its own writes, and to those of the agents
         wait_for_flows(cluster)
         jobs = [pool.submit(_revalidate, cluster, node) for node in cluster.plan.nodes]
         jobs += [pool.submit(_sync, cluster, AGENT_PORT, node) for node in cluster.plan.nodes]  # for stale connections
@@ -60,7 +60,9 @@ def _bfd_is_up(cluster: Cluster, node: str) -> bool:
     return set(monitored) == set(alive)
 
 
-def _sync_controller(cluster: Cluster) -> None:
+def sync_controller(cluster: Cluster) -> None:
+    """Waits until the controller has reconciled all changes so far."""
+
     def synced() -> bool:
         leader = cluster.get("lease", "kube-ovn-controller", SYSTEM)["spec"].get("holderIdentity")
         if not leader:
