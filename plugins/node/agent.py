@@ -29,6 +29,7 @@ from ovnloom.sdk.service_ranges import SERVICE_CIDRS, service_ranges
 
 # The first neighbour request to a gateway is lost if the flows are not installed yet; by default the kernel repeats it after a second.
 RETRANSMIT_MS = "100"
+SOLICITATIONS = "30"  # together three seconds, as by default. For IPv6 the answer comes from ovn-controller, which may be late
 RETURNS = 150  # priority of the rules: after those that masquerade
 
 
@@ -81,6 +82,8 @@ def _port(name: str, mac: str, addresses: str) -> Iterator[HostState]:
 
 def _settings(version: int) -> Iterator[HostState]:
     yield Sysctl(f"net/ipv{version}/neigh/{NODE_LINK}/retrans_time_ms", RETRANSMIT_MS)
+    for setting in ("mcast_solicit", "ucast_solicit"):
+        yield Sysctl(f"net/ipv{version}/neigh/{NODE_LINK}/{setting}", SOLICITATIONS)
     if version == 4:
         yield Sysctl("net/ipv4/ip_forward", "1")
     else:

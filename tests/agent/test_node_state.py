@@ -71,6 +71,8 @@ def test_the_nodes_port_carries_what_the_controller_gave() -> None:
     assert of(Link, values) == [Link("ovn0", "0a:00:00:00:00:01")]
     assert [a.address for a in of(Address, values)] == ["100.64.0.2/16", "fd00:100:64::2/112"]
     assert Sysctl("net/ipv6/neigh/ovn0/retrans_time_ms", "100") in values
+    assert Sysctl("net/ipv6/neigh/ovn0/mcast_solicit", "30") in values
+    assert Sysctl("net/ipv6/neigh/ovn0/ucast_solicit", "30") in values
     assert values.index(Sysctl("net/ipv6/conf/ovn0/accept_dad", "0")) < values.index(Link("ovn0", "0a:00:00:00:00:01"))
     settings = [value.path for value in of(Sysctl, values)]
     accepts, forwards = "net/ipv6/conf/ovn0/accept_ra", "net/ipv6/conf/all/forwarding"
